@@ -18,6 +18,7 @@
 //	            completions  completions through LiteLLM and Envoy, and their bills
 //	churn       churn        random membership changes while nodes are killed
 //	fleet       fleet        thousands of TLS clients, and proxies that see two clusters
+//	sick        sick         Flask and Express, while nodes are slow or have no quorum
 //	kubernetes  kubernetes   the Helm chart on Kubernetes, with a harness of its own
 //
 // The folder clients is a program that runs real Redis clients, and jvm has the Java drivers.

@@ -23,9 +23,12 @@ var (
 // process in another network namespace.
 const IsolatedEnv = "LIMITD_TEST_ISOLATED"
 
+// Runner runs a package's tests and returns the exit code. [testing.M] is one.
+type Runner interface{ Run() int }
+
 // Main builds limitd, runs a package's tests and exits. Call it from TestMain.
 // The run also fails if a node has reported a data race.
-func Main(m *testing.M) {
+func Main(m Runner) {
 	logging.Disable()
 	code, err := run(m)
 	if err != nil {
@@ -35,7 +38,7 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-func run(m *testing.M) (code int, err error) {
+func run(m Runner) (code int, err error) {
 	dir, err := os.MkdirTemp("", "limitd-e2e-")
 	if err != nil {
 		return 0, err

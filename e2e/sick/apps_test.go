@@ -1,0 +1,125 @@
+//go:build sick
+
+package sick
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"limitd/e2e/framework"
+	"limitd/internal/testutil/testenv"
+)
+
+// userRate is the number of requests a second that each application gets.
+const userRate = 40
+
+// startApps starts Flask, Express and the control, with their users, and lets them warm up.
+func startApps(c *cluster) (apps []load, noise control) {
+	t := c.t
+	flask := startFlask(t, c.proxyURL())
+	express := startExpress(t, "express", c.proxyURL())
+	unlimited := startExpress(t, "control", "")
+	framework.AwaitHTTP(t, flask+"/greedy", http.StatusTooManyRequests, "")
+	framework.AwaitHTTP(t, express+"/greedy", http.StatusTooManyRequests, "")
+	framework.AwaitHTTP(t, unlimited+"/steady", http.StatusOK, "")
+	apps = []load{startLoad(t, "flask", userRate, users(t, flask)), startLoad(t, "express", userRate, users(t, express))}
+	noise = control{t, startLoad(t, "control", userRate, users(t, unlimited))}
+	time.Sleep(2 * time.Second)
+	return apps, noise
+}
+
+func appEnv(redisURL string, more ...string) []string {
+	return append(more, "REDIS_URL="+redisURL, fmt.Sprint("WORK_MS=", work.Milliseconds()))
+}
+
+func startFlask(t *testing.T, redisURL string) (url string) {
+	python := testenv.Program(t, "python3-limits")
+	if exec.Command(python, "-c", "import gunicorn").Run() != nil {
+		testenv.Missing(t, "needs gunicorn for python3-limits")
+	}
+	addr := framework.ReserveAddr(t, 1)
+	gunicorn := framework.LaunchProgram(t, python, appEnv(redisURL), "apps", "flask", "-B", "-m", "gunicorn",
+		"--bind", addr, "--workers", "4", "--preload", "--graceful-timeout", "1", "--log-level", "warning", "flask_app:app")
+	t.Cleanup(gunicorn.Terminate) // SIGKILL would leave its workers running
+	return "http://" + addr
+}
+
+func startExpress(t *testing.T, name, redisURL string) (url string) {
+	addr := framework.ReserveAddr(t, 1)
+	launchTypeScript(t, name, appEnv(redisURL, "PORT="+framework.PortOf(addr)), "express_app.ts")
+	return "http://" + addr
+}
+
+func launchTypeScript(t *testing.T, name string, env []string, args ...string) *framework.Process {
+	framework.NeedNodeJS(t, "e2e/sick/apps")
+	return framework.LaunchProgram(t, testenv.Program(t, "node22"), env, "apps", name, args...)
+}
+
+// users makes the requests of a steady user, and of a greedy one who has used up the limit.
+func users(t *testing.T, url string) call {
+	// Idle connections are closed before Node.js closes them, which would race with a request.
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 3 * time.Second}}
+	t.Cleanup(client.CloseIdleConnections)
+	get := func(ctx context.Context, path string) outcome {
+		status, body, err := fetch(ctx, client, http.MethodGet, url+path, "")
+		switch {
+		case err != nil:
+			return outcome(err.Error())
+		case status == http.StatusOK:
+			return outcome(body)
+		case status == http.StatusTooManyRequests && path == "/greedy":
+			return denied
+		}
+		return outcome(http.StatusText(status))
+	}
+	return func(ctx context.Context, n int) outcome {
+		if n%8 != 0 {
+			return get(ctx, "/steady")
+		}
+		if result := get(ctx, "/greedy"); result != admitted {
+			return result
+		}
+		return overAdmitted
+	}
+}
+
+func fetch(ctx context.Context, client *http.Client, method, url, body string) (status int, reply []byte, err error) {
+	request, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
+	if err != nil {
+		return 0, nil, err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer response.Body.Close()
+	reply, err = io.ReadAll(response.Body)
+	return response.StatusCode, reply, err
+}
+
+// startIORedis starts 1,000 calls a second on one connection to the proxy.
+func startIORedis(c *cluster) load {
+	process := launchTypeScript(c.t, "ioredis", nil, "ioredis_load.ts", c.proxyURL())
+	process.AwaitLog("started\n")
+	return load{"ioredis", sync.OnceValue(func() (all samples) {
+		process.Terminate()
+		_, report, _ := strings.Cut(process.Out.String(), "started\n")
+		for line := range strings.Lines(report) {
+			var sent, took int64
+			var code string
+			if _, err := fmt.Sscan(line, &sent, &took, &code); err != nil {
+				c.t.Errorf("ioredis printed %q", line)
+				continue
+			}
+			all = append(all, sample{time.UnixMicro(sent), time.Duration(took) * time.Microsecond, outcomeOfCode(code)})
+		}
+		return all
+	})}
+}

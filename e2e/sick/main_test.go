@@ -1,0 +1,56 @@
+//go:build sick
+
+package sick
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"limitd/e2e/framework"
+	"limitd/internal/testutil/testenv"
+	"limitd/jepsen/lab"
+)
+
+var (
+	window    = flag.Duration("window", 8*time.Second, "time over which a p99 is measured")
+	work      = flag.Duration("work", 10*time.Millisecond, "time that the applications' handlers take")
+	outage    = flag.Duration("outage", 30*time.Second, "time without a quorum, above 5s")
+	slowDisks = flag.Duration("slow-disks", 10*time.Minute, "time for which all three disks take 150 ms")
+)
+
+func TestMain(m *testing.M) {
+	if lab.Inside() || lab.Enterable() != nil {
+		framework.Main(m)
+	} else {
+		framework.Main(inLab{})
+	}
+}
+
+// inLab runs the tests in a copy of this process, inside the lab's namespaces.
+type inLab struct{}
+
+func (inLab) Run() int {
+	os.Setenv(framework.IsolatedEnv, framework.Binary)
+	testenv.TempInMemory()
+	code, err := lab.Enter()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "enter the lab:", err)
+		return 1
+	}
+	return code
+}
+
+// must ends the test after an error.
+func must(t *testing.T, err error) {
+	t.Helper()
+	if errors.Is(err, lab.ErrUnable) {
+		testenv.Missing(t, "%v", err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}

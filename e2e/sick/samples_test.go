@@ -1,0 +1,90 @@
+//go:build sick
+
+package sick
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// outcome is one of these constants, or the code or text of an error.
+type outcome string
+
+const (
+	admitted     outcome = "admitted"
+	denied       outcome = "denied"
+	overAdmitted outcome = "admitted over the limit"
+	failedOpen   outcome = "failed open" // by the application, or by on_error
+	unavailable  outcome = "unavailable" // an error that guarantees that nothing was charged
+	inDoubt      outcome = "in doubt"
+	timedOut     outcome = "timed out"
+)
+
+// outcomeOfCode translates the first word of an error reply.
+func outcomeOfCode(code string) outcome {
+	switch code {
+	case "CLUSTERDOWN", "TRYAGAIN", "LOADING", "BUSY":
+		return unavailable
+	case "INDOUBT":
+		return inDoubt
+	}
+	return outcome(code)
+}
+
+// sample is one request.
+type sample struct {
+	due     time.Time
+	took    time.Duration
+	outcome outcome
+}
+
+type samples []sample
+
+func (all samples) where(keep func(sample) bool) samples {
+	return slices.DeleteFunc(slices.Clone(all), func(s sample) bool { return !keep(s) })
+}
+
+func (all samples) during(period span) samples {
+	return all.where(func(s sample) bool { return !s.due.Before(period.from) && s.due.Before(period.to) })
+}
+
+func (all samples) except(outcomes ...outcome) samples {
+	return all.where(func(s sample) bool { return !slices.Contains(outcomes, s.outcome) })
+}
+
+func (all samples) slowerThan(bound time.Duration) samples {
+	return all.where(func(s sample) bool { return s.took > bound })
+}
+
+// lastAfter returns how long after start the last request was due, or 0 if none was.
+func (all samples) lastAfter(start time.Time) (last time.Duration) {
+	for _, s := range all {
+		last = max(last, s.due.Sub(start))
+	}
+	return last.Round(10 * time.Millisecond)
+}
+
+// percentile returns a latency by the nearest-rank method, or 0 without samples.
+func (all samples) percentile(p int) time.Duration {
+	if len(all) == 0 {
+		return 0
+	}
+	sorted := slices.SortedFunc(slices.Values(all), func(a, b sample) int { return cmp.Compare(a.took, b.took) })
+	return sorted[(len(all)*p-1)/100].took.Round(100 * time.Microsecond)
+}
+
+func (all samples) outcomes() map[outcome]int {
+	counts := map[outcome]int{}
+	for _, s := range all {
+		counts[s.outcome]++
+	}
+	return counts
+}
+
+func (all samples) String() string {
+	counts := strings.TrimPrefix(fmt.Sprint(all.outcomes()), "map")
+	return fmt.Sprintf("%s, median %v, longest %v", counts, all.percentile(50), all.percentile(100))
+}
