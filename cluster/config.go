@@ -90,6 +90,9 @@ type Config struct {
 
 	Endpoints map[string]string // further addresses of this node for clients, by name
 
+	// Busy reports whether this node's own load may explain its late answers. It then stays the leader. May be nil.
+	Busy func() bool
+
 	SerialSync bool // as leader, sync an entry before sending it instead of meanwhile
 
 	FeatureLevel int // report at most this level, and write no newer format; 0: no bound

@@ -22,7 +22,10 @@
 //   - transfers: leadership transfers.
 //   - failover: early elections when a quorum takes the leader for dead.
 //   - detector: notices a leader that has fallen silent.
+//   - outage: for how long this node has had no working leader.
+//   - roundTrips: a voter's pings, which show a leader that answers late or not at all.
 //   - reachability: a transfer when the followers cannot dial the leader.
+//   - slowLeader: a transfer when the leader is much slower than a majority.
 //   - health: watchdogs, free disk space and calendar drift.
 //   - compactor: snapshot scheduling and log retention.
 //   - membership: bootstrap, discovery, join, promotion and removal.
@@ -164,6 +167,10 @@
 // must have links in both directions to a quorum, so that it has no reason to hand over again
 // (reachability.go).
 //
+// A leader also hands over when it is much slower than a majority (slowleader.go). Each node times its
+// own syncs. A node cannot see its own pauses or lost packets, so the followers time those with pings
+// (roundtrips.go). Both results travel in the status.
+//
 // # After a recovery or restore
 //
 // Former members cannot write to a recovered cluster, because it has a later generation. But they
@@ -225,6 +232,8 @@
 //   - A vote is stored in two calls. We write both at once (internal/logstore).
 //   - A restarted node forgets the leader whose read lease depends on it. It withholds
 //     its vote for one heartbeat timeout (lease.go).
+//   - A candidate asks each voter once in an election timeout. We repeat a pre-vote
+//     until the voter can answer it (transport.go).
 //   - Only a leadership transfer starts an election before the heartbeat timeout. We
 //     imitate one, so voters do not protect the old leader's lease (lease_exclusive.go).
 //   - A new leader may not have applied earlier entries. It decides only after a

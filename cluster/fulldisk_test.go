@@ -68,6 +68,7 @@ func TestFullDiskUnderTheLogStopsTheNodeUntilThereIsRoom(t *testing.T) {
 			if who == "follower" {
 				victim = c.others(l)[0]
 			}
+			eventually(t, "the end of its write", func() bool { return has(victim, "before") })
 			drain := fill(t, victim.logFile(t))
 			if _, o := tryPut(l, "meanwhile"); who == "leader" && o != fsm.Unknown {
 				t.Errorf("a batch that found no room is %v, want unknown", o)

@@ -110,8 +110,12 @@ func (hl *health) roomiest() (raftID string) {
 			continue
 		}
 		p, ok := hl.peers.polledPeer(datadir.NodeID(string(s.ID)))
-		if ok && boot-p.heard <= int64(unheard) && !p.status.DiskLow && p.status.DiskFree > most {
-			raftID, most = string(s.ID), p.status.DiskFree
+		room := p.status.DiskFree
+		if p.status.Slow {
+			room = 0 // the last choice
+		}
+		if ok && boot-p.heard <= int64(unheard) && !p.status.DiskLow && room > most {
+			raftID, most = string(s.ID), room
 		}
 	}
 	return raftID

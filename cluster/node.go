@@ -45,7 +45,10 @@ type Node struct {
 	transfers *transfers
 	failover  *failover
 	detector  *detector
+	outage    *outage
+	trips     *roundTrips
 	reach     *reachability
+	slow      *slowLeader
 	health    *health
 	compactor *compactor
 	members   *membership
@@ -108,9 +111,15 @@ func newNode(cfg Config) *Node {
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, life: n.life, replica: n.replica,
 		peers: n.peers, lead: n.lead, lease: n.lease, proposer: n.proposer, notices: n.notices,
 	}
+	n.outage = &outage{cfg: &n.cfg, clock: n.clock, awake: n.awake, peers: n.peers, lead: n.lead, lease: n.lease, failover: n.failover}
+	n.trips = &roundTrips{cfg: &n.cfg, clock: n.clock, life: n.life, replica: n.replica, peers: n.peers, detector: n.detector}
 	n.reach = &reachability{
 		clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		lead: n.lead, transfers: n.transfers,
+		lead: n.lead, transfers: n.transfers, trips: n.trips, pollNow: n.detector.pollNow,
+	}
+	n.slow = &slowLeader{
+		cfg: &n.cfg, clock: n.clock, log: n.log, disk: n.disk, life: n.life, replica: n.replica,
+		peers: n.peers, lead: n.lead, transfers: n.transfers,
 	}
 	n.health = &health{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
@@ -220,7 +229,7 @@ func (n *Node) Start() error {
 			peer.KindChange:  n.members.answerChange,
 			peer.KindInvite:  n.members.answerInvite,
 			peer.KindFound:   n.members.answerFound,
-			peer.KindPing:    peer.AnswerPing,
+			peer.KindPing:    n.reach.answerPing,
 			peer.KindNotice:  n.notices.answer,
 		},
 	})
@@ -244,6 +253,7 @@ func (n *Node) Start() error {
 	}
 	n.life.background.Go(n.health.watch)
 	n.life.background.Go(n.maintain)
+	n.life.background.Go(n.watchService)
 	n.life.background.Go(n.proposeTicks)
 	n.life.background.Go(n.time.keepReceipts)
 	n.life.background.Go(n.poll)
@@ -251,6 +261,7 @@ func (n *Node) Start() error {
 	n.life.background.Go(n.failover.watch)
 	if n.cfg.SilenceTimeout > 0 {
 		n.life.background.Go(n.detector.run)
+		n.life.background.Go(n.pingLeader)
 	}
 	if n.cfg.Discover != nil {
 		n.life.background.Go(n.peers.keepResolving)

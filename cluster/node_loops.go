@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -45,6 +46,31 @@ func (n *Node) maintain() {
 				n.compactor.setTrailing(r)
 			}
 		}
+	}
+}
+
+// watchService notices when calls have no leader, or a slow one. It never waits for the disk.
+func (n *Node) watchService() {
+	t := time.NewTicker(clock.StepEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-n.life.stopping:
+			return
+		case <-t.C:
+			n.outage.check()
+			n.slow.check()
+		}
+	}
+}
+
+// pingLeader pings as a follower, and expects pings as the leader. Its intervals are random, because
+// regular ones could always miss the pauses of a CPU quota.
+func (n *Node) pingLeader() {
+	every := n.trips.scaled(pingEvery)
+	for sleep(every/2+rand.N(every), n.life.stopping) {
+		n.trips.measure()
+		n.reach.expectPing()
 	}
 }
 
@@ -116,6 +142,9 @@ func (n *Node) pollOnce() {
 		}
 		asked.Go(func() {
 			a := n.peers.askPeer(m)
+			if m.Role == "leader" {
+				n.outage.notePoll(a.status != nil)
+			}
 			if m.Role == "leader" || n.peers.unroutable.Load() == m.RaftID {
 				n.peers.noteLeaderRoute(m.RaftID, a)
 			}
@@ -139,6 +168,7 @@ func (n *Node) watchLeader(seen <-chan raft.Observation) {
 	for {
 		select {
 		case <-seen:
+			n.outage.unanswered.Store(0)
 			n.lead.news.announce()
 		case <-n.life.stopping:
 			return

@@ -61,6 +61,9 @@ type Status struct {
 	SilenceElections uint64        // elections that this node started because the leader was silent
 	SilenceTimeout   time.Duration // including the backoff; 0: turned off
 	LongestSilence   time.Duration // of a leader that was then heard again
+
+	Leaderless    time.Duration // for how long it has had no leader that could decide its calls
+	SlowTransfers uint64        // times that it has handed over because it was slow
 }
 
 // Status says how the node stands.
@@ -112,6 +115,7 @@ func (n *Node) Status() Status {
 	}
 	s.SilenceElections, s.SilenceTimeout = n.failover.silenceCampaigns.Load(), n.detector.backoff.timeout()
 	s.LongestSilence = time.Duration(n.detector.longest.Load())
+	s.Leaderless, s.SlowTransfers = n.Leaderless(), n.slow.count.Load()
 	s.Drift, s.DriftKnown = n.health.drift(st.Offset)
 	s.ZoneData, s.ZoneMismatches = n.cfg.ZoneData, len(n.health.otherZoneData())
 	s.Saves = n.replica.fsm.Saves()
@@ -144,6 +148,9 @@ func (n *Node) ownStatus() peerStatus {
 	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.report()
 	s.DetectsSilence, s.Started = n.cfg.SilenceTimeout > 0, n.startedAt
 	s.Undialable, s.Moved = n.reach.undialable(), n.replica.moves()
+	sync, _ := n.disk.SyncTime(n.clock.Boot())
+	s.SyncTime = max(sync, 1)
+	s.Slow, s.SlowLeader = n.slow.isSlow(), n.trips.slowLeader()
 	s.Current = s.Leads || n.lease.inTouch()
 	s.Source, s.Contested = n.history.sourceID(), n.history.contested.Load()
 	s.setConfiguration(n.replica.newestConfiguration())

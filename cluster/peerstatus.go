@@ -63,6 +63,10 @@ type peerStatus struct {
 	DetectsSilence bool  `json:"detects_silence,omitempty"` // it answers pings, and watches its leader for silence
 	Started        int64 `json:"started,omitempty"`         // wall clock at the start of its process, unix ns
 
+	SyncTime   time.Duration `json:"sync_time,omitempty"`   // of its recent writes, ns; 0: it does not say
+	Slow       bool          `json:"slow,omitempty"`        // other successors are to be preferred
+	SlowLeader string        `json:"slow_leader,omitempty"` // Raft ID of its leader, if that answers pings much later than a majority
+
 	Undialable []string `json:"undialable,omitempty"` // Raft IDs of the members that it cannot connect to
 	Moved      moves    `json:"moved,omitempty"`      // where it has found members that are not at their registered address
 }

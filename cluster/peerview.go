@@ -28,9 +28,10 @@ type peerView struct {
 	polled      pollCache
 	resolved    atomic.Pointer[[]string] // see discovered
 	credentials atomic.Pointer[peertls.Credentials]
-	unroutable  atomic.Value  // string: the Raft ID of a leader that this node cannot dial
-	lostTerm    atomic.Uint64 // the term of a leader that seems to be dead; 0: none
-	wiped       sync.Map      // Raft IDs of members at whose address an empty namesake answered the latest poll
+	unroutable  atomic.Value                // string: the Raft ID of a leader that this node cannot dial
+	lostTerm    atomic.Uint64               // the term of a leader that seems to be dead; 0: none
+	presumed    atomic.Pointer[raft.Server] // see presume
+	wiped       sync.Map                    // Raft IDs of members at whose address an empty namesake answered the latest poll
 }
 
 // pollCache holds what the peers said of themselves.
@@ -194,6 +195,12 @@ func (pv *peerView) isStopping(id raft.ServerID) bool {
 	return ok && p.status.Stopping
 }
 
+// isSlow reports whether a member was slow when it last answered.
+func (pv *peerView) isSlow(id raft.ServerID) bool {
+	p, ok := pv.polledMember(id)
+	return ok && p.status.Slow
+}
+
 // votersAgree reports whether ok holds for the latest status of each voter that has sent one.
 func (pv *peerView) votersAgree(ok func(*peerStatus) bool) bool {
 	for _, s := range pv.replica.configuration().Servers {
@@ -236,10 +243,20 @@ func (pv *peerView) remoteLeader() (raft.ServerID, string) {
 	if term := pv.lostTerm.Load(); term != 0 && term == pv.replica.raft.Load().CurrentTerm() {
 		return "", ""
 	}
-	if id, addr := pv.leader(); id != pv.replica.serverID() {
-		return id, addr
+	id, addr := pv.leader()
+	if s := pv.presumed.Load(); id == "" && s != nil {
+		return s.ID, pv.replica.addressOf(*s)
 	}
-	return "", ""
+	if id == pv.replica.serverID() {
+		return "", ""
+	}
+	return id, addr
+}
+
+// presume sets the node to forward to while Raft knows no leader. s may be nil.
+func (pv *peerView) presume(s *raft.Server) {
+	pv.presumed.Store(s)
+	pv.lead.news.announce()
 }
 
 func (pv *peerView) setLost(term uint64) {

@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -21,9 +23,31 @@ type reachability struct {
 	peers     *peerView
 	lead      *leaderState
 	transfers *transfers
+	trips     *roundTrips
+	pollNow   chan<- struct{}
 
+	unpinged atomic.Int64             // ping intervals since a ping arrived
 	failed   atomic.Pointer[[]string] // Raft IDs that the latest poll could not dial
 	suspects atomic.Bool              // the previous poll also found this leader cut off
+}
+
+// answerPing handles peer.KindPing.
+func (re *reachability) answerPing(payload []byte, timeout time.Duration, reply func([]byte)) {
+	re.unpinged.Store(0)
+	peer.AnswerPing(payload, timeout, reply)
+}
+
+// expectPing is called once in each ping interval. Followers that cannot reach the leader cannot tell it
+// so either. When their pings stop, it therefore polls them more often for a while.
+func (re *reachability) expectPing() {
+	missing := re.unpinged.Add(1)
+	if missing < lostPings || missing > 3*lostPings || !re.lead.leading() {
+		return
+	}
+	select {
+	case re.pollNow <- struct{}{}:
+	default:
+	}
 }
 
 // missed reports whether a poll failed to connect to a member. A slow one is still reachable.
@@ -40,7 +64,8 @@ func (re *reachability) undialable() []string {
 	if failed := re.failed.Load(); failed != nil {
 		ids = slices.Clone(*failed)
 	}
-	if id, _ := re.forwardingFails(); id != "" && !slices.Contains(ids, id) {
+	leader, _ := re.forwardingFails()
+	if id := cmp.Or(leader, re.trips.lostLeader()); id != "" && !slices.Contains(ids, id) {
 		ids = append(ids, id)
 	}
 	return ids

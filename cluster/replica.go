@@ -89,6 +89,11 @@ func (rp *replica) replicatesTo(id raft.ServerID, target raft.ServerAddress, ter
 // nothing to its followers, and hands over.
 func (rp *replica) stuck(boot int64) bool { return rp.disk.Stalled(boot) > rp.cfg.Heartbeat }
 
+func (rp *replica) isCandidate() bool {
+	r := rp.raft.Load()
+	return r != nil && r.State() == raft.Candidate
+}
+
 // hasApplied says whether the state machine has taken in everything up to a
 // commit index. It never sees no-ops and barriers, so its own index may stay
 // below: then it is enough that the log reaches the commit index and that the

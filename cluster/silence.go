@@ -201,8 +201,10 @@ func (d *detector) ping(l *watchedLeader) {
 	}
 	d.life.background.Go(func() {
 		defer l.pinging.Store(false)
-		if d.peers.port.Ping(l.addr, max(d.cfg.Heartbeat, d.backoff.timeout())) {
+		if d.peers.port.Ping(l.addr, d.pingTimeout()) {
 			l.answered.Store(d.clock.Boot())
 		}
 	})
 }
+
+func (d *detector) pingTimeout() time.Duration { return max(d.cfg.Heartbeat, d.backoff.timeout()) }

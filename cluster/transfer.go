@@ -87,10 +87,10 @@ func (tr *transfers) liveSuccessor(id string, term uint64) (raft.Server, error) 
 	if err != nil {
 		return to, err
 	}
-	oneStays := !tr.peers.isStopping(to.ID)
+	least := tr.drawback(to.ID)
 	tr.poll(tr.cfg.Heartbeat, func() bool {
 		to, err = tr.successorSince(id, asked)
-		if err == nil && oneStays && tr.peers.isStopping(to.ID) {
+		if err == nil && tr.drawback(to.ID) > least {
 			return false // it has only answered first
 		}
 		return err == nil || !tr.leadsIn(term)
@@ -167,7 +167,7 @@ func (tr *transfers) successor(id string) (raft.Server, error) {
 }
 
 // successorSince picks among the voters that acknowledged a request sent at boot time since
-// or later. It prefers one that is not stopping, then the longest log, and then the latest sign of life.
+// or later. It prefers the least drawback, then the longest log, and then the latest sign of life.
 func (tr *transfers) successorSince(id string, since int64) (raft.Server, error) {
 	r := tr.replica.raft.Load()
 	term, last := r.CurrentTerm(), r.LastIndex()
@@ -193,8 +193,8 @@ func (tr *transfers) successorSince(id string, since int64) (raft.Server, error)
 			err = fmt.Errorf("%s does not answer", name)
 		case ack.match+closeEnough < last:
 			err = fmt.Errorf("%s is %d log entries behind", name, last-ack.match)
-		case best.ID != "" && tr.peers.isStopping(s.ID) != tr.peers.isStopping(best.ID):
-			if tr.peers.isStopping(best.ID) {
+		case best.ID != "" && tr.drawback(s.ID) != tr.drawback(best.ID):
+			if tr.drawback(s.ID) < tr.drawback(best.ID) {
 				best, bestAck = s, ack
 			}
 		case best.ID == "" || ack.match > bestAck.match, ack.match == bestAck.match && ack.sent > bestAck.sent:
@@ -211,6 +211,17 @@ func (tr *transfers) successorSince(id string, since int64) (raft.Server, error)
 		return raft.Server{}, notNow("no other voter is reachable and caught up")
 	}
 	return best, nil
+}
+
+// drawback ranks a voter as a successor; 0 is best. One that is slow or stopping would soon hand over again.
+func (tr *transfers) drawback(id raft.ServerID) int {
+	switch {
+	case tr.peers.isStopping(id):
+		return 2
+	case tr.peers.isSlow(id):
+		return 1
+	}
+	return 0
 }
 
 // passTime is how long a leader that must not go on waits for its successor to have

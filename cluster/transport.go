@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"io"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -24,6 +25,9 @@ const (
 // errStalled is why a leader whose disk does not answer sends nothing.
 var errStalled = errors.New("disk stalled for longer than raft.heartbeat; pausing replication to trigger an election")
 
+// errVoteHeld makes a candidate ask again, which a plain refusal would not.
+var errVoteHeld = errors.New("the node has just started, and does not vote yet")
+
 // transportLease is the read lease as the transport uses it.
 type transportLease interface {
 	heard(*raft.AppendEntriesRequest)
@@ -38,6 +42,7 @@ type transportLease interface {
 // transportReplica is the Raft state that the transport consults.
 type transportReplica interface {
 	isBehind(term uint64) bool
+	isCandidate() bool
 	admitCandidate(*raft.RPCHeader)
 	replicatesTo(id raft.ServerID, target raft.ServerAddress, term uint64) bool
 	route(id raft.ServerID, registered raft.ServerAddress) raft.ServerAddress
@@ -136,7 +141,7 @@ func (t *transport) receive() {
 			return
 		}
 		if refusal := t.lease.heldVote(rpc.Command); refusal != nil {
-			rpc.Respond(refusal, nil)
+			rpc.Respond(refusal, errVoteHeld)
 			continue
 		}
 		switch req := rpc.Command.(type) {
@@ -229,12 +234,22 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req
 	return skipClosedConns(func() error { return t.NetworkTransport.RequestVote(id, t.replica.route(id, target), req, resp) })
 }
 
-// RequestPreVote implements raft.WithPreVote.
+// RequestPreVote implements raft.WithPreVote. Raft asks each voter once in one to two election timeouts.
+// The request is repeated meanwhile until the voter can answer, so that an outage ends soon after its return.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if err := t.severed(id); err != nil {
 		return err
 	}
-	return skipClosedConns(func() error { return t.NetworkTransport.RequestPreVote(id, t.replica.route(id, target), req, resp) })
+	for began := time.Now(); ; {
+		err := skipClosedConns(func() error { return t.NetworkTransport.RequestPreVote(id, t.replica.route(id, target), req, resp) })
+		if err == nil || time.Since(began) > 2*t.heartbeat {
+			return err
+		}
+		pause := t.heartbeat/20 + rand.N(t.heartbeat/5) // random, so that candidates do not split the vote
+		if !sleep(pause, t.life.stopping) || !t.replica.isCandidate() {
+			return err
+		}
+	}
 }
 
 // TimeoutNow implements raft.Transport.

@@ -38,7 +38,7 @@ func granted(t *testing.T, voter, candidate *testNode, req raft.RequestVoteReque
 	t.Helper()
 	req.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate.replica.raftID), Addr: []byte(candidate.cfg.self().Peer)}
 	var resp raft.RequestVoteResponse
-	if err := candidate.replica.trans.RequestVote(voter.replica.serverID(), raft.ServerAddress(voter.cfg.self().Peer), &req, &resp); err != nil {
+	if err := candidate.replica.trans.RequestVote(voter.replica.serverID(), raft.ServerAddress(voter.cfg.self().Peer), &req, &resp); err != nil && err.Error() != errVoteHeld.Error() {
 		t.Fatal(err)
 	}
 	return resp.Granted

@@ -56,6 +56,8 @@ func (a nodeAdmin) Status() admin.Status {
 		BoundedClock: s.BoundedClock,
 
 		FastElections: s.FastElections,
+		SlowTransfers: s.SlowTransfers,
+		Leaderless:    s.Leaderless,
 
 		SilenceElections: s.SilenceElections, SilenceTimeout: s.SilenceTimeout, LongestSilence: s.LongestSilence,
 

@@ -42,6 +42,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		ZoneData:          algo.ZoneData(),
 		Logger:            s.log,
 		Removed:           func(err error) { s.removed <- removal{err, s.leaving.Load() > 0} },
+		Busy:              new(cpuMeter).busy,
 		Fatal:             s.fatal,
 	}
 	if join.Member != "" {

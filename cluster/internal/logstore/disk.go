@@ -26,6 +26,7 @@ type Disk struct {
 	Writing  atomic.Int64 // Clock's time when the current Write started, or Idle
 	Deleting atomic.Int64 // Clock's time when the current Truncate started, or Idle
 	latency  histogram
+	slowness slowness
 
 	once sync.Once
 	err  atomic.Pointer[error] // the first failure
@@ -95,8 +96,10 @@ func (d *Disk) Write(f func() error) error {
 	begun := d.Clock.Boot()
 	d.Writing.Store(begun)
 	err := f()
+	ended := d.Clock.Boot()
+	d.slowness.observe(begun, ended)
 	d.Writing.Store(Idle)
-	d.latency.observe(time.Duration(d.Clock.Boot() - begun))
+	d.latency.observe(time.Duration(ended - begun))
 	return err
 }
 

@@ -72,6 +72,7 @@ func (c collector) node(s scrape) {
 	s.gauge("raft_term", "The current Raft term.", float64(st.Term))
 	s.counter("fast_elections_total", "Elections that this node started because the leader refused connections.", st.FastElections)
 	s.counter("silence_elections_total", "Elections that this node started because the leader was silent.", st.SilenceElections)
+	s.counter("slow_transfers_total", "Times that this node transferred leadership because its disk, CPU or network was slow.", st.SlowTransfers)
 	s.gauge("silence_timeout_seconds", "Silence after which this node suspects the leader, including the backoff.", st.SilenceTimeout.Seconds())
 	s.gauge("longest_silence_seconds", "Longest silence of a leader that this node then heard again.", st.LongestSilence.Seconds())
 	s.gauge("raft_voters", "Voting members.", float64(st.Voters))

@@ -63,6 +63,9 @@ type Status struct {
 	SilenceElections uint64        // elections that this node started because the leader was silent
 	SilenceTimeout   time.Duration // including the backoff; 0: turned off
 	LongestSilence   time.Duration // of a leader that was then heard again
+
+	Leaderless    time.Duration // for how long it has had no leader that could decide its calls
+	SlowTransfers uint64        // times that it has handed over because it was slow
 }
 
 // NodeInfo is one row of RL.CLUSTER NODES.

@@ -1,0 +1,155 @@
+package cluster
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// These two apply to a silence timeout up to 300 ms, and grow in proportion to a longer one.
+	pingEvery = 100 * time.Millisecond
+	slowTrip  = 40 * time.Millisecond // below the 100 ms for which a CPU quota can stop a process
+
+	pingsPerPeriod = 10
+	periods        = 5
+	lostPings      = 5 // in a row, after which the leader counts as undialable
+)
+
+// roundTrips lets a voter ping its leader, to notice one that answers late or not at all although
+// Raft works. The voter only reports that in its status; the leader decides whether to hand over.
+type roundTrips struct {
+	cfg      *Config
+	clock    Clock
+	life     *lifecycle
+	replica  *replica
+	peers    *peerView
+	detector *detector
+
+	mu     sync.Mutex
+	leader raft.ServerID // "": nobody is pinged
+	addr   string
+	trips  map[raft.ServerID]*trips // since this node has followed that leader
+}
+
+// trips are the latest pings to one voter.
+type trips struct {
+	took       []time.Duration // the newest is last
+	answered   bool            // any ping
+	unanswered int             // pings sent since the latest answer
+}
+
+func (t *trips) add(took time.Duration) {
+	t.took = append(t.took, took)
+	if len(t.took) > periods*pingsPerPeriod {
+		t.took = t.took[1:]
+	}
+}
+
+// typicalWorst returns the time that the slowest ping has reached in most periods. So a single pause
+// does not count, but regular pauses and packet loss do. It returns false if there are too few pings.
+func (t *trips) typicalWorst() (time.Duration, bool) {
+	var worst []time.Duration
+	for period := range slices.Chunk(t.took, pingsPerPeriod) {
+		worst = append(worst, slices.Max(period))
+	}
+	const most = periods/2 + 1
+	if len(worst) < most {
+		return 0, false
+	}
+	slices.Sort(worst)
+	return worst[len(worst)-most], true
+}
+
+// lost reports whether the answers have stopped. If there never was one, all new connections may be
+// failing, as with expired certificates, and another leader would be no better.
+func (t *trips) lost() bool { return t.answered && t.unanswered > lostPings }
+
+func (rt *roundTrips) scaled(d time.Duration) time.Duration {
+	return max(d, time.Duration(float64(d)*float64(rt.cfg.SilenceTimeout)/float64(3*pingEvery)))
+}
+
+// measure pings the leader. After a slow answer it pings the other voters too, for comparison.
+func (rt *roundTrips) measure() {
+	leader, addr := rt.peers.leader()
+	if leader == rt.replica.serverID() || !rt.replica.votes() || !rt.detector.enabled(leader) {
+		leader = ""
+	}
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	if leader != rt.leader {
+		if rt.leader != "" && rt.trips[rt.leader].lost() {
+			rt.peers.port.Abandon(rt.addr) // so that the calls that wait for it go to its successor
+		}
+		rt.leader, rt.trips = leader, map[raft.ServerID]*trips{}
+	}
+	if leader == "" {
+		return
+	}
+	rt.addr = addr
+	rt.ping(leader, addr)
+	compare := slices.ContainsFunc(rt.trips[leader].took, func(d time.Duration) bool { return d > rt.scaled(slowTrip) })
+	for _, s := range voters(rt.replica.configuration().Servers) {
+		switch {
+		case s.ID == leader, s.ID == rt.replica.serverID():
+		case compare:
+			rt.ping(s.ID, rt.replica.addressOf(s))
+		default:
+			delete(rt.trips, s.ID)
+		}
+	}
+}
+
+// ping does not wait for the answer, so a long delay gets as many pings as it would get calls. It needs rt.mu.
+func (rt *roundTrips) ping(id raft.ServerID, addr string) {
+	if rt.trips[id] == nil {
+		rt.trips[id] = new(trips)
+	}
+	t := rt.trips[id]
+	t.unanswered++
+	rt.life.background.Go(func() {
+		sent, timeout := rt.clock.Boot(), rt.detector.pingTimeout()
+		ok := rt.peers.port.Ping(addr, timeout)
+		rt.mu.Lock()
+		defer rt.mu.Unlock()
+		if ok {
+			t.answered, t.unanswered = true, 0
+			t.add(time.Duration(rt.clock.Boot() - sent))
+		} else if t.answered {
+			t.add(timeout)
+		}
+	})
+}
+
+// lostLeader returns the leader's Raft ID if it has stopped answering pings, and otherwise "".
+func (rt *roundTrips) lostLeader() string {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	if rt.leader == "" || !rt.trips[rt.leader].lost() {
+		return ""
+	}
+	return string(rt.leader)
+}
+
+// slowLeader returns the leader's Raft ID if it answers much more slowly than a majority, and otherwise "".
+func (rt *roundTrips) slowLeader() string {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	if rt.leader == "" {
+		return ""
+	}
+	leaders, _ := rt.trips[rt.leader].typicalWorst()
+	faster := 1 // this node
+	for _, t := range rt.trips {
+		// The others have had fewer pings, which must not flatter them.
+		if took, ok := t.typicalWorst(); ok && len(t.took) >= (periods-1)*pingsPerPeriod && took*slowFactor < leaders {
+			faster++
+		}
+	}
+	if leaders <= rt.scaled(slowTrip) || faster <= rt.replica.voters()/2 {
+		return ""
+	}
+	return string(rt.leader)
+}

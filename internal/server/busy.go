@@ -1,0 +1,35 @@
+package server
+
+import (
+	"runtime"
+	"syscall"
+	"time"
+)
+
+// busyShare is the part of its cores from which a process may keep its own goroutines waiting.
+// It is low, because other processes may be using the rest.
+const busyShare = 0.2
+
+// cpuMeter implements cluster.Config.Busy. It measures only while it is asked, and reports
+// a busy process until it has done so for a second.
+type cpuMeter struct {
+	since time.Time
+	used  time.Duration // by then
+	idle  bool          // in the second before
+}
+
+func (m *cpuMeter) busy() bool {
+	var usage syscall.Rusage
+	if syscall.Getrusage(syscall.RUSAGE_SELF, &usage) != nil {
+		return true
+	}
+	return m.observe(time.Now(), time.Duration(usage.Utime.Nano()+usage.Stime.Nano()), runtime.GOMAXPROCS(0))
+}
+
+func (m *cpuMeter) observe(now time.Time, used time.Duration, cores int) (busy bool) {
+	if passed := now.Sub(m.since); passed >= time.Second {
+		share := (used - m.used).Seconds() / passed.Seconds() / float64(cores)
+		*m = cpuMeter{since: now, used: used, idle: passed < 3*time.Second && share < busyShare}
+	}
+	return !m.idle
+}
