@@ -153,7 +153,7 @@ func (l *Limiter) awaitReport(number uint64, d time.Duration) bool {
 
 // followReports holds calls back until the leader has the reports that concern them. Unless it
 // returns OK, that is their answer.
-func (l *Limiter) followReports(calls []Call) Status {
+func (l *Limiter) followReports(calls []Call, timeout time.Duration) Status {
 	if l.reports.Backlog == nil {
 		return OK
 	}
@@ -165,7 +165,7 @@ func (l *Limiter) followReports(calls []Call) Status {
 	if l.node.CutOff() {
 		return ClusterDown
 	}
-	if l.awaitReport(number, l.cfg.RequestTimeout/2) {
+	if l.awaitReport(number, timeout) {
 		return OK
 	}
 	return TryAgain

@@ -8,8 +8,15 @@ import (
 // submitSupported has the leader decide the calls that the cluster's feature level supports. It refuses
 // the others here, because an older leader would refuse the whole batch for one such call.
 func (l *Limiter) submitSupported(chunk *Chunk, calls []Call) {
-	deadline := l.clock.After(l.cfg.RequestTimeout)
-	behind := l.followReports(calls) // on a regional node, a call must not overtake earlier admissions
+	timeout := l.cfg.RequestTimeout
+	if a := chunk.Attempt; a != nil && a.Timeout > 0 {
+		timeout = min(timeout, a.Timeout)
+	}
+	deadline := l.clock.After(timeout)
+	if l.sender.InOutage(chunk.Attempt) {
+		timeout = 0
+	}
+	behind := l.followReports(calls, timeout/2) // on a regional node, a call must not overtake earlier admissions
 	if behind != OK {
 		call.FailAll(calls, behind)
 		return
@@ -23,7 +30,7 @@ func (l *Limiter) submitSupported(chunk *Chunk, calls []Call) {
 		return
 	}
 	refusal := NeedsUpgrade
-	if !l.node.Leading() && !l.node.AwaitLeader(l.cfg.LeaderWait) {
+	if !l.node.Leading() && !l.node.AwaitLeader(min(l.cfg.LeaderWait, timeout)) {
 		refusal = ClusterDown // this node may simply not have heard from the others yet
 	} else if !l.node.Leading() && version == 1 && l.f.Applied() == 0 {
 		refusal = Loading // a joining node knows the leader before it knows the members' versions

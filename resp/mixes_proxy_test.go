@@ -120,7 +120,7 @@ func (m *mix) batch(s *session, u *User, q link.Request) (reply link.Reply) {
 // sendBatch is send through the proxy. The first copy's reply is lost, and the resend goes to the other node.
 func (m *mix) sendBatch(cluster, node int, u *User, command []string) string {
 	m.proxied.number++
-	q := link.Request{Number: m.proxied.number, Flags: link.Last, Commands: commandBytes(command...)}
+	q := link.Request{Number: m.proxied.number, Flags: link.Last, Left: time.Duration(m.proxied.number%2) * time.Minute, Commands: commandBytes(command...)}
 	isCheck := u == mixApp && command[0] == "RL.CHECK" && !m.lowDisk.Load()
 	if isCheck {
 		q.Slot[0] = 1

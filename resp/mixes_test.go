@@ -224,6 +224,7 @@ func (m *mix) fault() {
 	for _, c := range m.clusters {
 		c.Down.Store(m.down)
 	}
+	m.clusters[1].DownFor.Store(int64(time.Hour)) // the twin fails its calls at once, and no answer may differ
 }
 
 // rotate shifts a set to its previous window and announces that, as a library's script does. It

@@ -45,8 +45,8 @@ func proxyCommands() []*command {
 		{name: "rl.link", since: "0.7.0", arity: 4, run: linkCommand, inMulti: barred, flags: flags + " fast no_auth",
 			args:    []argument{integer("version"), text("proxy"), text("roster")},
 			summary: "Lets the clients of limitd proxy share the connection, and tells it the node's role and cluster."},
-		{name: "rl.run", since: "0.7.0", arity: 3, run: refuseNested, inMulti: barred, flags: flags + " no_auth",
-			args:    []argument{text("heads"), text("commands")},
+		{name: "rl.run", since: "0.7.0", arity: 4, run: refuseNested, inMulti: barred, flags: flags + " no_auth",
+			args:    []argument{text("heads"), text("commands"), integer("left")},
 			summary: "Runs commands for several clients of limitd proxy, so that they take effect once."},
 	})
 }
@@ -77,6 +77,7 @@ func (c *client) runBatch(args [][]byte) {
 func (c *client) runRequest(q link.Request) {
 	c.proxied = proxied{running: true, waited: q.Waited, attempt: limiter.Attempt{
 		Slot: q.Slot, Number: q.Number, Length: len(q.Commands), Again: q.Flags&link.Again != 0, Last: q.Flags&link.Last != 0,
+		Timeout: q.Left - min(q.Left/3, 200*time.Millisecond), // the rest is for the way here and back
 	}}
 	c.batch.changed = q.Flags&link.Piped != 0
 	var reply link.Reply

@@ -27,6 +27,10 @@ const (
 	// second, so guessing on a link is about as slow as on any connection.
 	quickGuesses = 4
 	maxTried     = 1024
+
+	// briefly is how long a node without a working leader still reports its Raft role. In a quick failover, a
+	// batch that waits at the node is decided sooner than one that waits for the proxy's next probe.
+	briefly = 200 * time.Millisecond
 )
 
 // proxyLink is the state of a link, which is a connection that the sessions of a proxy share.
@@ -46,7 +50,7 @@ func (s *Server) proxyStatus() link.Status {
 		History: link.History{Cluster: st.ClusterID, Generation: st.Generation}, Source: st.Source,
 	}
 	switch {
-	case st.Loading, st.Alone:
+	case st.Loading, st.Alone, st.Leaderless > briefly:
 	case st.Role == "leader":
 		status.Role = link.Leader
 	case st.LeaderID != "" && (st.Role == "follower" || st.Role == "spare" || st.Role == "nonvoter"):

@@ -137,7 +137,9 @@ func TestPartFormat(t *testing.T) {
 	}
 	zeros := strings.Repeat("00", 15)
 	head := fromHex("01" + "838008" + "0405020606" + "1007" + zeros + "1009" + zeros + "016c01730171")
-	if got := runBytes(part); string(got) != string(commandBytes("RL.RUN", head, "PING\r\n")) {
+	run := link.Run{Left: 2 * time.Second}
+	run.Add(&part)
+	if got := run.Append(nil); string(got) != string(commandBytes("RL.RUN", head, "PING\r\n", "2000")) {
 		t.Errorf("encoded as %s", hex.EncodeToString(got))
 	}
 }
@@ -151,7 +153,7 @@ func FuzzRun(f *testing.F) {
 	f.Fuzz(func(t *testing.T, heads, commands []byte) {
 		node := newSession(t, Config{Users: appWithPassword("not in the corpus")})
 		s := linkTo(node.srv)
-		got := s.do("RL.RUN", string(heads[:min(len(heads), link.MaxBatch)]), string(commands[:min(len(commands), link.MaxBatch)]))
+		got := s.do("RL.RUN", string(heads[:min(len(heads), link.MaxBatch)]), string(commands[:min(len(commands), link.MaxBatch)]), "400")
 		if got == "" || s.quit != nil || s.user() != nil || len(node.limiter.chunks()) > 0 {
 			t.Errorf("replied %q, with the error %v", got, s.quit)
 		}

@@ -13,7 +13,7 @@ import (
 
 const (
 	// lastAttempts is the end of the timeout, in which a node must answer even without a leader. It
-	// is twice a node's default wait for one.
+	// is twice the time for which a node of 0.6.0 still waits for one.
 	lastAttempts = 400 * time.Millisecond
 
 	retryPause    = 5 * time.Millisecond
@@ -55,6 +55,9 @@ func borrow(from *pool.Pool[*upstream], deadline time.Time) (*upstream, error) {
 	}
 	return up, nil
 }
+
+// timeLeft returns the link.Request.Left of an attempt.
+func timeLeft(deadline time.Time) time.Duration { return max(time.Until(deadline), time.Millisecond) }
 
 // delivery is the attempts to have one batch answered.
 type delivery struct {

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -16,6 +17,8 @@ import (
 	"limitd/internal/proxy/pool"
 	"limitd/resp"
 )
+
+const setOpenPolicy = "*3\r\n$9\r\nRL.POLICY\r\n$3\r\nSET\r\n$69\r\n[policy.p]\non_error='open'\nrule=[{name='r',by='user',limits='1/1d'}]\n\r\n"
 
 func shortTimeout(cfg *Config, _ *resp.Config) { cfg.Timeout = 1500 * time.Millisecond }
 
@@ -51,7 +54,7 @@ func TestCallWaitsForALeader(t *testing.T) {
 func TestWithoutAQuorumANodeAnswers(t *testing.T) {
 	r := newRig(t, shortTimeout)
 	c := r.dial(r.addr)
-	c.Write([]byte("*3\r\n$9\r\nRL.POLICY\r\n$3\r\nSET\r\n$69\r\n[policy.p]\non_error='open'\nrule=[{name='r',by='user',limits='1/1d'}]\n\r\n"))
+	c.Write([]byte(setOpenPolicy))
 	c.expect(":1")
 	r.Down.Store(true)
 	r.await("the outage is known", func(v *view) bool { return len(v.led) == 0 })
@@ -74,7 +77,7 @@ func TestWithoutAQuorumANodeAnswers(t *testing.T) {
 	c.do("INCR k", ":1")
 }
 
-func TestWithoutANodeTheProxyAnswersAndCloses(t *testing.T) {
+func TestWithoutANodeTheProxyAnswersUntilOneReturns(t *testing.T) {
 	r := newRig(t, shortTimeout)
 	sent, unsent, pipeline := r.dial(r.addr), r.dial(r.addr), r.dial(r.addr)
 	r.fate.Store(new(func([]byte) fate {
@@ -83,12 +86,14 @@ func TestWithoutANodeTheProxyAnswersAndCloses(t *testing.T) {
 		return arrives
 	}))
 	sent.send("INCR k", "INCR k")
-	sent.expect("-INDOUBT no node has answered", "-INDOUBT", "EOF")
+	sent.expect("-INDOUBT no node has answered", "-INDOUBT")
 	r.await("both nodes are down", func(v *view) bool { return len(v.led) == 0 })
-	unsent.send("INCR k")
-	unsent.expect("-CLUSTERDOWN no node has answered", "EOF")
+	unsent.do("MULTI", "-CLUSTERDOWN no node has answered")
+	unsent.do("INCR k", "-CLUSTERDOWN no node has answered")
 	pipeline.Write(append(encode("INCR k"), "*1\r\n"...))
-	pipeline.expect("-BUSY retry this command alone", "EOF")
+	pipeline.expect("-BUSY retry this command alone")
+	pipeline.Write([]byte("$4\r\nquit\r\n"))
+	pipeline.expect("-BUSY", "EOF")
 
 	for path, want := range map[string]string{
 		"/healthz": "ok", "/readyz": "no node", "/metrics": `limitd_proxy_failed_commands_total{charged="perhaps"} 2`,
@@ -99,6 +104,35 @@ func TestWithoutANodeTheProxyAnswersAndCloses(t *testing.T) {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)
 		}
 	}
+
+	r.fate.Store(nil)
+	r.nodes[0].silent.Store(false)
+	for _, c := range []*conn{sent, unsent} { // no command may run without those that have failed
+		if _, err := c.Read(make([]byte, 1)); err != io.EOF {
+			t.Errorf("after the outage, a failed session reads %v", err)
+		}
+	}
+	r.dial(r.addr).do("INCR k", ":1")
+}
+
+func TestSlowLeaderAnswersWithinTheProxysTimeout(t *testing.T) {
+	r := newRig(t, shortTimeout)
+	small := r.dial(r.addr)
+	small.Write([]byte(setOpenPolicy))
+	small.expect(":1")
+	r.Disk.Lock()
+	defer r.Disk.Unlock()
+	// On a busy machine, an answer can miss the timeout. Without the time left, all would.
+	r.eventually("on_error answers", func() bool {
+		small = r.dial(r.addr)
+		small.send("RL.CHECK p user=a")
+		return strings.Contains(small.reply(), "degraded")
+	})
+	r.eventually("a node answers a large command", func() bool {
+		large := r.dial(r.addr)
+		large.send("SET k " + strings.Repeat("x", 20<<10))
+		return strings.HasPrefix(large.reply(), "-TRYAGAIN")
+	})
 }
 
 func TestConnectionThatTheNodeHasClosedRaisesNoDoubt(t *testing.T) {

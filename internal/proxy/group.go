@@ -118,6 +118,7 @@ var errNeighbour = errors.New("another client's reply has broken the connection"
 
 // exchange sends the group, and gives each member its result. It reports whether it has read the whole reply.
 func (g *group) exchange(up *upstream) bool {
+	g.run.Left = timeLeft(g.deadline)
 	g.request = g.run.Append(g.request[:0])
 	up.send(g.request, g.deadline)
 	for i, s := range g.members {

@@ -51,10 +51,7 @@ func (p *Proxy) registry() *prometheus.Registry {
 	gauge("clients", "Open client connections.", p.seats.taken)
 	gauge("relayed_clients", "Connections that are only relayed, and close when their node fails.", func() int { return int(p.stats.relayed.Load()) })
 	gauge("buffer_bytes", "Memory that counts against --max-buffers.", func() int { return int(p.buffers.Used()) })
-	gauge("nodes_up", "Nodes that answer the proxy's probes.", func() int {
-		v := p.nodes.view()
-		return len(v.led) + len(v.leaderless) + len(v.older)
-	})
+	gauge("nodes_up", "Nodes that answer the proxy's probes.", func() int { return p.nodes.view().nodesUp() })
 	gauge("can_resend", "1 if a node accepts connections, knows a leader and takes numbered batches.", func() int {
 		if slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.numbered && !n.refuses }) {
 			return 1

@@ -81,8 +81,9 @@ type nodes struct {
 	addresses    map[string]*address
 	byKey        map[string]*node
 	history      chooser
-	leaderSince  time.Time // when the current view's leader was first seen to lead
-	leaderSeen   time.Time // when a view with a leader was last replaced
+	leaderSince  time.Time          // when the current view's leader was first seen to lead
+	leaderSeen   time.Time          // when a view with a leader was last replaced
+	announceNode context.CancelFunc // ends view.nodeUp
 	lookupErr    error
 	cannotResend bool // has been logged
 }
@@ -100,7 +101,9 @@ func newNodes(cfg *Config, targets []client.Target, seats *seats) *nodes {
 	}
 	rand.Read(ns.proxyID[:])
 	ns.names = resolve.Resolver{Lookup: cfg.Lookup, Log: cfg.Log}
-	ns.current.Store(&view{outage: time.Now(), err: errNotProbed, outdated: make(chan struct{})})
+	first := &view{outage: time.Now(), err: errNotProbed, outdated: make(chan struct{})}
+	first.nodeUp, ns.announceNode = context.WithCancel(context.Background())
+	ns.current.Store(first)
 	return ns
 }
 

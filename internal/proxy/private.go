@@ -55,7 +55,7 @@ func (s *session) sendWaiting(d *delivery, n *node, part *link.Part, deadline ti
 	s.own.discard()
 	s.own = private{upstream: up, node: n}
 	part.Mode = link.MayWait
-	err = s.exchange(d, runAlone(part), deadline)
+	err = s.exchange(d, runAlone(part, deadline), deadline)
 	s.own.giveBack()
 	return err
 }
@@ -69,6 +69,9 @@ func (s *session) sendAttached(d *delivery, to peer, part *link.Part, deadline t
 		if err := s.attach(to, link.Attach, deadline); err != nil {
 			return err
 		}
+	}
+	if to.linked {
+		part.Left = timeLeft(deadline)
 	}
 	s.request = part.Request.Append(s.request[:0])
 	err := s.exchange(d, s.request, deadline)
@@ -140,7 +143,7 @@ func (s *session) logIn(up *upstream, mode link.Mode, deadline time.Time) error 
 		return up.in.OK()
 	}
 	part := link.Part{Mode: mode, ID: s.id, Token: s.token, Port: s.port, Login: s.state.login}
-	up.send(runAlone(&part), deadline)
+	up.send(runAlone(&part, deadline), deadline)
 	err := up.in.Reply(&s.reply, s.hold)
 	if err == nil && s.reply.Outcome == link.Refused {
 		return link.ErrorReply(s.reply.Replies)
@@ -149,8 +152,8 @@ func (s *session) logIn(up *upstream, mode link.Mode, deadline time.Time) error 
 }
 
 // runAlone encodes an RL.RUN of one part.
-func runAlone(part *link.Part) []byte {
-	var run link.Run
+func runAlone(part *link.Part, deadline time.Time) []byte {
+	run := link.Run{Left: timeLeft(deadline)}
 	run.Add(part)
 	return run.Append(nil)
 }

@@ -21,6 +21,7 @@
 //	input.go      reads a client's commands
 //	session.go    answers a client, and keeps its state
 //	deliver.go    sends a batch until it is answered or the timeout is over
+//	failure.go    answers with errors if no node does
 //	group.go      sends batches on shared connections
 //	private.go    sends those that wait or are large
 //	relay.go      connections that cannot move, such as a subscriber's

@@ -213,48 +213,6 @@ func (s *session) dropLargeBuffers() {
 	s.hold(0)
 }
 
-// fail answers all commands that have arrived with errors, because no node has answered the first of them.
-// The session must then end: nobody knows what has become of its transaction, its watches or its settings.
-func (s *session) fail(cause error) {
-	if hasCode(cause, link.Killed) {
-		return // without a reply, as at a node
-	}
-	event := "no node has answered a client; closing its connection"
-	if hasCode(cause, "WRONGPASS") {
-		event = "a client's password has been removed since its login; closing its connection"
-	}
-	s.p.logFailure.Do(func() { s.p.cfg.Log.Error(event, "client", s.conn.RemoteAddr(), "error", cause) })
-	if isFinal(cause) && s.doubt == 0 {
-		s.out.Write(redcon.AppendError(nil, cause.Error())) // as a node does before it closes a connection
-		s.p.stats.unsent.Add(1)
-		return
-	}
-
-	// Some clients send a whole pipeline again after CLUSTERDOWN; see resp/pipeline_retry.go.
-	notCharged := "CLUSTERDOWN no node has answered the proxy; certainly not charged, retry shortly: " + cause.Error()
-	if s.pipelineContinues(s.in.whole) || s.doubt > 0 {
-		notCharged = "BUSY retry this command alone, because others in its pipeline may be charged: " + notCharged
-	}
-	inDoubt, _ := s.in.count(s.doubt)
-	for end := time.Now().Add(lingerTime); len(s.in.sizes) > 0; inDoubt = 0 {
-		var replies []byte
-		for i := range s.in.sizes {
-			if i < inDoubt {
-				replies = redcon.AppendError(replies, "INDOUBT no node has answered the proxy; perhaps charged, do not retry blindly: "+cause.Error())
-			} else {
-				replies = redcon.AppendError(replies, notCharged)
-			}
-		}
-		s.p.stats.inDoubt.Add(uint64(inDoubt))
-		s.p.stats.unsent.Add(uint64(len(s.in.sizes) - inDoubt))
-		s.in.drop(s.in.whole)
-		if time.Now().Before(end) {
-			s.readArrived()
-		}
-		s.out.Write(replies)
-	}
-}
-
 // readArrived reads what the client has already sent.
 func (s *session) readArrived() {
 	if s.in.err == nil {

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -29,10 +30,11 @@ type view struct {
 	leader     *peer  // nil if none of the nodes leads
 	led        []peer // the leader, and the followers that know one
 	leaderless []peer
-	older      []peer        // nodes of a release without RL.BATCH
-	outage     time.Time     // since when led is empty
-	err        error         // why some node is down
-	outdated   chan struct{} // closed when there is a newer view
+	older      []peer          // nodes of a release without RL.BATCH
+	outage     time.Time       // since when led is empty
+	err        error           // why some node is down
+	outdated   chan struct{}   // closed when there is a newer view
+	nodeUp     context.Context // ends when this view or a later one has a node
 }
 
 // forNewSessions returns the view for a session that has no state yet. Only that can be relayed to an
@@ -45,6 +47,8 @@ func (v *view) forNewSessions() *view {
 	relaying.led = v.older
 	return &relaying
 }
+
+func (v *view) nodesUp() int { return len(v.led) + len(v.leaderless) + len(v.older) }
 
 func (ns *nodes) view() *view { return ns.current.Load() }
 
@@ -77,7 +81,14 @@ func (ns *nodes) publish() {
 		v.outage = cmp.Or(old.outage, time.Now())
 	}
 	ns.noteChanges(old, v)
+	v.nodeUp = old.nodeUp
+	if v.nodesUp() == 0 && old.nodesUp() > 0 {
+		v.nodeUp, ns.announceNode = context.WithCancel(context.Background())
+	}
 	ns.current.Store(v)
+	if v.nodesUp() > 0 {
+		ns.announceNode()
+	}
 	close(old.outdated)
 }
 

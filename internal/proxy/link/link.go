@@ -43,30 +43,51 @@ const (
 	allFlags = Again | Last | Piped
 )
 
-// Request is RL.BATCH slot number flags waited commands.
+// Request is RL.BATCH slot number flags waited commands [left].
 type Request struct {
 	Slot     [16]byte
 	Number   uint64 // 0 for a cluster that cannot number batches yet
 	Flags    Flags
 	Waited   time.Duration // for which earlier copies have waited for admission; in whole ms
 	Commands []byte        // whole commands, in RESP
+	Left     time.Duration // for which the proxy waits for the reply; 0: not said, as in version 1
 }
 
-const batchPrefix = "*6\r\n$8\r\nRL.BATCH\r\n"
+const batchName = "$8\r\nRL.BATCH\r\n"
 
 // Append encodes the command.
 func (q *Request) Append(dst []byte) []byte {
 	var digits [20]byte
-	dst = append(dst, batchPrefix...)
+	arity := 6
+	if q.Left > 0 {
+		arity++
+	}
+	dst = append(redcon.AppendArray(dst, arity), batchName...)
 	dst = redcon.AppendBulk(dst, q.Slot[:])
 	dst = redcon.AppendBulk(dst, strconv.AppendUint(digits[:0], q.Number, 10))
 	dst = redcon.AppendBulk(dst, strconv.AppendUint(digits[:0], uint64(q.Flags), 10))
-	dst = redcon.AppendBulk(dst, strconv.AppendInt(digits[:0], q.Waited.Milliseconds(), 10))
-	return redcon.AppendBulk(dst, q.Commands)
+	dst = appendMillis(dst, q.Waited)
+	dst = redcon.AppendBulk(dst, q.Commands)
+	if q.Left > 0 {
+		dst = appendMillis(dst, q.Left)
+	}
+	return dst
+}
+
+func appendMillis(dst []byte, d time.Duration) []byte {
+	var digits [20]byte
+	return redcon.AppendBulk(dst, strconv.AppendInt(digits[:0], d.Milliseconds(), 10))
+}
+
+func parseMillis(arg []byte) (time.Duration, bool) {
+	n, ok := wire.ParseInt(arg)
+	return time.Duration(n) * time.Millisecond, ok && n >= 0 && n <= math.MaxUint32
 }
 
 // IsRequest reports whether a command has the name and the arity of RL.BATCH.
-func IsRequest(args [][]byte) bool { return len(args) == 6 && wire.Is(args[0], "rl.batch") }
+func IsRequest(args [][]byte) bool {
+	return (len(args) == 6 || len(args) == 7) && wire.Is(args[0], "rl.batch")
+}
 
 var errRequest = errors.New("RL.BATCH takes a slot of 16 bytes, a number, flags from 0 to 7, the milliseconds waited, and commands")
 
@@ -74,16 +95,18 @@ var errRequest = errors.New("RL.BATCH takes a slot of 16 bytes, a number, flags 
 func ParseRequest(args [][]byte) (q Request, err error) {
 	number, isNumber := wire.ParseInt(args[2])
 	flags, isFlags := wire.ParseInt(args[3])
-	waited, isWaited := wire.ParseInt(args[4])
+	waited, isWaited := parseMillis(args[4])
+	left, isLeft := time.Duration(0), true
+	if len(args) > 6 {
+		left, isLeft = parseMillis(args[6])
+	}
 	switch {
 	case len(args[1]) != len(q.Slot), len(args[5]) == 0:
 	case !isNumber, number < 0:
 	case !isFlags, flags&^int64(allFlags) != 0:
-	case !isWaited, waited < 0, waited > math.MaxUint32:
+	case !isWaited, !isLeft:
 	default:
-		q = Request{Slot: [16]byte(args[1]), Number: uint64(number), Flags: Flags(flags), Commands: args[5]}
-		q.Waited = time.Duration(waited) * time.Millisecond
-		return q, nil
+		return Request{Slot: [16]byte(args[1]), Number: uint64(number), Flags: Flags(flags), Waited: waited, Commands: args[5], Left: left}, nil
 	}
 	return q, errRequest
 }

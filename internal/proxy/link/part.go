@@ -45,8 +45,10 @@ type Part struct {
 // headFields is more than the fields of a head take, apart from the contents of its strings.
 const headFields = 80
 
-// Run builds the command RL.RUN heads commands.
+// Run builds the command RL.RUN heads commands left.
 type Run struct {
+	Left time.Duration // the Request.Left of all parts
+
 	heads, commands []byte
 	parts           int
 }
@@ -76,26 +78,33 @@ func (r *Run) Add(p *Part) {
 
 // BeginsBatch reports whether b begins with RL.RUN or RL.BATCH. Tests break connections there.
 func BeginsBatch(b []byte) bool {
-	return bytes.HasPrefix(b, []byte(runPrefix)) || bytes.HasPrefix(b, []byte(batchPrefix))
+	_, name, _ := bytes.Cut(b, []byte("\r\n"))
+	return bytes.HasPrefix(b, []byte(runPrefix)) || bytes.HasPrefix(name, []byte(batchName))
 }
 
-const runPrefix = "*3\r\n$6\r\nRL.RUN\r\n"
+const runPrefix = "*4\r\n$6\r\nRL.RUN\r\n"
 
 // Append encodes the command.
 func (r *Run) Append(dst []byte) []byte {
-	return redcon.AppendBulk(redcon.AppendBulk(append(dst, runPrefix...), r.heads), r.commands)
+	dst = redcon.AppendBulk(append(dst, runPrefix...), r.heads)
+	return appendMillis(redcon.AppendBulk(dst, r.commands), r.Left)
 }
 
 // IsRun reports whether a command has the name and the arity of RL.RUN.
-func IsRun(args [][]byte) bool { return len(args) == 3 && wire.Is(args[0], "rl.run") }
+func IsRun(args [][]byte) bool { return len(args) == 4 && wire.Is(args[0], "rl.run") }
 
-var errRun = errors.New("RL.RUN takes the heads of 1 to 64 parts, and their commands")
+var errRun = errors.New("RL.RUN takes the heads of 1 to 64 parts, their commands, and the milliseconds left")
 
 // ParseRun reads a command for which [IsRun] holds, into the memory of parts. They alias its arguments.
 func ParseRun(parts []Part, args [][]byte) ([]Part, error) {
 	in, commands := Fields{Rest: args[1]}, args[2]
+	left, ok := parseMillis(args[3])
+	if !ok {
+		return nil, errRun
+	}
 	for parts = parts[:0]; len(in.Rest) > 0; {
 		var p Part
+		p.Left = left
 		p.Mode = Mode(in.Number(uint64(Tie)))
 		p.ID = SessionID(in.Number(math.MaxUint64))
 		p.Port = uint16(in.Number(math.MaxUint16))

@@ -5,6 +5,7 @@ package testnode
 import (
 	"bytes"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -23,6 +24,8 @@ type Cluster struct {
 	Leader, Follower *limiter.Limiter
 	FSM              *fsm.FSM
 	Down             atomic.Bool  // there is no quorum
+	DownFor          atomic.Int64 // for how many ns that has been so
+	Disk             sync.RWMutex // commits wait while a test has locked it
 	InDoubt          atomic.Bool  // the next entry takes effect, but the leader does not learn that
 	LastEntry        atomic.Bool  // the quorum is lost once the next entry is committed
 	LostReplies      atomic.Int32 // how many of the leader's next replies do not reach the follower
@@ -68,6 +71,13 @@ func (n node) CutOff() bool                   { return n.NonVoter() && n.Down.Lo
 func (n node) Starting() bool                 { return false }
 func (n node) Abort()                         {}
 
+func (n node) Leaderless() time.Duration {
+	if !n.Down.Load() {
+		return 0
+	}
+	return time.Duration(n.DownFor.Load())
+}
+
 func (n node) Begin() (fsm.Turn, error) {
 	if !n.Leading() {
 		return fsm.Turn{}, errors.New("not the leader")
@@ -76,6 +86,8 @@ func (n node) Begin() (fsm.Turn, error) {
 }
 
 func (n node) Commit(entry []byte) (uint64, fsm.Outcome) {
+	n.Disk.RLock()
+	defer n.Disk.RUnlock()
 	index := n.FSM.Applied() + 1
 	outcome := n.FSM.Apply(&raft.Log{Index: index, Data: entry}).(fsm.Result).Outcome
 	if n.LastEntry.Swap(false) {

@@ -1,6 +1,8 @@
 package forward
 
 import (
+	"time"
+
 	"limitd/fsm"
 	"limitd/limiter/internal/call"
 )
@@ -14,6 +16,8 @@ type Attempt struct {
 	Length int    // of what the client has sent; it tells equal calls at different places of a pipeline apart
 	Again  bool   // an earlier copy may have taken effect; Limiter.Do also sets it if this one may have
 	Last   bool   // no further copy follows, so a policy's on_error applies
+
+	Timeout time.Duration // shortens the request timeout, unless it is 0
 
 	// Limiter.Do and Limiter.Wait set these.
 	Decided  bool // the leader has answered under this number, or without one has changed something: the answers are final

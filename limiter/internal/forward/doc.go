@@ -1,7 +1,7 @@
 // Package forward takes calls to the leader, on this node or another, so that each takes effect at most once.
 //
-// A call that certainly had no effect is routed again until its deadline (retry.go). A call whose reply
-// is lost is in doubt, and what happens then depends on who has numbered its batch:
+// A call that certainly had no effect is routed again until its deadline (retry.go), except in an outage
+// (outage.go). A call whose reply is lost is in doubt, and what happens then depends on who has numbered its batch:
 //
 //   - A follower numbers the batches that it forwards, and the leader stores their answers. The follower
 //     can therefore send the whole batch again (numbered.go). Package slot has the leader's side.

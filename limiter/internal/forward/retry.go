@@ -34,7 +34,7 @@ func (s *Sender) awaitRetry(r *retries, begun int64, refused bool) call.Status {
 		}
 	}
 	r.pause = min(max(2*r.pause, retryPause), retryPauseMax)
-	time.Sleep(r.pause)
+	time.Sleep(min(r.pause, s.clock.Until(r.deadline)))
 	if s.clock.Now() >= r.deadline {
 		return call.TryAgain
 	}

@@ -42,6 +42,8 @@ func (s *Sender) Fence() uint64 { return s.fence.Load() }
 // are sent again only if that is safe; see forwardOnce and resend.
 func (s *Sender) Submit(c Client, calls []call.Call, deadline int64) {
 	switch {
+	case s.InOutage(c.Attempt):
+		call.FailAll(calls, call.ClusterDown)
 	case c.Attempt == nil || !mayWrite(calls):
 		s.submitAvoiding("", c, calls, deadline)
 	case c.Attempt.Number == 0:

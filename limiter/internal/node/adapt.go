@@ -11,6 +11,7 @@ type Node struct {
 	Proposer
 	Router
 	failoverRouter
+	outageRouter
 	plannedRouter
 	remoteRouter
 	flushingRouter
@@ -29,6 +30,7 @@ func Adapt(p Proposer, r Router) *Node {
 		Proposer:       p,
 		Router:         r,
 		failoverRouter: optional[failoverRouter](r, plain),
+		outageRouter:   optional[outageRouter](r, plain),
 		plannedRouter:  optional[plannedRouter](r, plain),
 		remoteRouter:   optional[remoteRouter](r, plain),
 		flushingRouter: optional[flushingRouter](r, plain),
@@ -56,6 +58,7 @@ type plainRouter struct{ Router }
 
 func (plainRouter) ConfirmLeader(time.Duration) bool   { return true }
 func (plainRouter) FailingOver() bool                  { return false }
+func (plainRouter) Leaderless() time.Duration          { return 0 }
 func (plainRouter) HandingOver() bool                  { return false }
 func (plainRouter) LosingQuorum() bool                 { return false }
 func (plainRouter) NonVoter() bool                     { return false }

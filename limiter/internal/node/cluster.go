@@ -18,6 +18,7 @@ type Cluster interface {
 	Router
 	continuer
 	failoverRouter
+	outageRouter
 	plannedRouter
 	remoteRouter
 	flushingRouter
@@ -68,6 +69,12 @@ type failoverRouter interface {
 	ForwardExcept(except string, payload []byte, timeout time.Duration) (reply []byte, leader string, o fsm.Outcome)
 	// FailingOver reports whether a new leader is expected at any moment.
 	FailingOver() bool
+}
+
+// outageRouter is implemented by a [Router] that can be without a leader for long.
+type outageRouter interface {
+	// Leaderless returns for how long this node has had no leader that could decide its calls, or 0.
+	Leaderless() time.Duration
 }
 
 // plannedRouter is implemented by a [Router] that knows of planned interruptions.
