@@ -4,6 +4,7 @@ package sick
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
@@ -43,9 +44,10 @@ func startLoad(t *testing.T, name string, rate int, do call) load {
 	}
 	stop := make(chan struct{})
 	running.Go(func() {
-		began := time.Now()
+		interval := time.Second / time.Duration(rate)
+		began := time.Now().Add(rand.N(interval)) // so that the loads do not all send at the same instant
 		for n := 0; ; n++ {
-			due := began.Add(time.Duration(n) * time.Second / time.Duration(rate))
+			due := began.Add(time.Duration(n) * interval)
 			select {
 			case <-stop:
 				return

@@ -24,6 +24,7 @@ function limit(storeClient: Redis, points: number): RequestHandler {
 const app = express();
 if (process.env.REDIS_URL) {
   const redis = new Redis(process.env.REDIS_URL);
+  redis.on("error", (error) => console.error(error.message));
   app.get("/steady", limit(redis, 1_000_000));
   app.get("/greedy", limit(redis, 1));
 }

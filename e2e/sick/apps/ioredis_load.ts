@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 
 const redis = new Redis(process.argv[2]);
+redis.on("error", () => {}); // The calls report their own errors.
 const micros = (): number => Math.round((performance.timeOrigin + performance.now()) * 1000);
 
 async function call(): Promise<string> {
