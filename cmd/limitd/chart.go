@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/signal"
 	"regexp"
@@ -164,8 +163,9 @@ func checkChartLogin(ctx context.Context, hosts []string) error {
 	var asking sync.WaitGroup
 	for i, addr := range addrs {
 		asking.Go(func() {
-			dialer := net.Dialer{Timeout: memberTimeout}
-			conn, err := dialer.DialContext(ctx, "tcp", addr)
+			dialing, cancel := context.WithTimeout(ctx, memberTimeout)
+			defer cancel()
+			conn, err := client.Dial(dialing, addr, nil)
 			if err != nil {
 				return // it is down, which the survey reports
 			}

@@ -18,6 +18,7 @@ import (
 	"limitd/internal/base/osutil"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
 // Timeout suits any command that a node answers within its request_timeout.
@@ -82,14 +83,12 @@ type session struct {
 }
 
 func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error) {
-	dialer := &net.Dialer{Timeout: dialTimeout}
-	connect := dialer.DialContext
+	var secure *tls.Config
 	if e.tls {
-		config = config.Clone()
-		config.ServerName = cmp.Or(config.ServerName, e.name)
-		connect = (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext
+		secure = config.Clone()
+		secure.ServerName = cmp.Or(secure.ServerName, e.name)
 	}
-	conn, err := connect(ctx, "tcp", e.host)
+	conn, err := Dial(ctx, e.host, secure)
 	switch {
 	case errors.As(err, new(tls.RecordHeaderError)):
 		err = errors.New("the port does not use TLS")
@@ -115,6 +114,8 @@ func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error)
 		MaxRetries:      -1,
 		ReadTimeout:     -1,
 		WriteTimeout:    -1,
+		// Otherwise the library looks the name up again, for up to 2 s.
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 		OnConnect: func(context.Context, *redis.Conn) error {
 			s.loggedIn = true
 			return nil

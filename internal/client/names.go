@@ -3,16 +3,43 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
 	"time"
+
+	"limitd/internal/base/resolve"
 )
 
 // connectGrace is how long the addresses of a name have to connect before they are tried last.
 const connectGrace = 250 * time.Millisecond
+
+// names serves all connections of the process, so that a command waits for a slow lookup only once.
+var names resolve.Resolver
+
+// Dial connects to host:port within 5 s. With a config, it also completes a TLS handshake.
+func Dial(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
+	conn, err := names.Dial(ctx, net.Dialer{}, addr, deadline)
+	if err != nil || config == nil {
+		return conn, err
+	}
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(addr)
+	}
+	secure := tls.Client(conn, config)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return secure, nil
+}
 
 // EachNode returns a client for each address, and for each node of a name that has several.
 func (c Client) EachNode(ctx context.Context) ([]Client, error) {
@@ -45,9 +72,12 @@ func (e endpoint) nodes(ctx context.Context) []endpoint {
 	}
 	resolving, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	ips, _ := net.DefaultResolver.LookupNetIP(resolving, "ip", name) // dialing reports the error
-	for i := range ips {
-		ips[i] = ips[i].Unmap()
+	found, _ := names.Resolve(resolving, name) // dialing reports the error
+	var ips []netip.Addr
+	for _, text := range found {
+		if ip, err := netip.ParseAddr(text); err == nil {
+			ips = append(ips, ip.Unmap())
+		}
 	}
 	slices.SortFunc(ips, netip.Addr.Compare) // so that successive calls reach the same node
 	ips = slices.Compact(ips)

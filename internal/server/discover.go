@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+
+	"limitd/internal/base/resolve"
 )
 
 // resolver returns the cluster.Config.Discover for names of the form HOST:PORT, or nil if there are none.
@@ -14,7 +16,7 @@ func resolver(names []string) func(context.Context) ([]string, error) {
 	return func(ctx context.Context) (addrs []string, failed error) {
 		for _, name := range names {
 			host, port, _ := net.SplitHostPort(name)
-			ips, err := net.DefaultResolver.LookupHost(ctx, host)
+			ips, err := resolve.Lookup(ctx, host)
 			failed = errors.Join(failed, err)
 			for _, ip := range ips {
 				addrs = append(addrs, net.JoinHostPort(ip, port))

@@ -1,4 +1,5 @@
-// Package resolve looks host names up, and falls back to a name's last addresses when DNS fails.
+// Package resolve looks host names up. It skips silent name servers, and falls back to a name's
+// last addresses when DNS fails.
 package resolve
 
 import (
@@ -16,7 +17,7 @@ const (
 	// so a slow answer serves the next caller.
 	patience = 100 * time.Millisecond
 	// queryTimeout ends a query, unless the caller that has started it has more time.
-	queryTimeout = 2 * time.Second
+	queryTimeout = 10 * time.Second
 	// maxNames bounds the names that are remembered. The least recently queried is forgotten.
 	maxNames = 1024
 )
@@ -24,7 +25,7 @@ const (
 // Resolver asks DNS at every use, with one query at a time for each name. The zero value is ready
 // for concurrent use.
 type Resolver struct {
-	Lookup func(ctx context.Context, host string) ([]string, error) // nil: the system's resolver
+	Lookup func(ctx context.Context, host string) ([]string, error) // nil: the function Lookup
 	Log    *slog.Logger                                             // may be nil
 
 	mu    sync.Mutex
@@ -107,7 +108,7 @@ func (r *Resolver) query(host string, n *name, timeout time.Duration) {
 	defer cancel()
 	lookup := r.Lookup
 	if lookup == nil {
-		lookup = net.DefaultResolver.LookupHost
+		lookup = Lookup
 	}
 	ips, err := lookup(ctx, host)
 

@@ -16,8 +16,10 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"limitd/internal/base/certs"
+	"limitd/internal/client"
 )
 
 // The environment variables that supply what the URL lacks.
@@ -85,8 +87,11 @@ func (f TLSFiles) config(host string) (config *tls.Config, err error) {
 
 func (s Source) connect(addr string) *redis.Client {
 	return redis.NewClient(&redis.Options{
-		Addr: addr, Username: s.user, Password: s.password, DB: s.DB, TLSConfig: s.tls,
+		Addr: addr, Username: s.user, Password: s.password, DB: s.DB,
+		Dialer:   func(ctx context.Context, _, addr string) (net.Conn, error) { return client.Dial(ctx, addr, s.tls) },
 		Protocol: 2, DisableIdentity: true, DialerRetries: 1, MaxRetries: 1, ReadTimeout: 30 * time.Second,
+		// Otherwise the library looks the name up again, for up to 2 s.
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 }
 
