@@ -45,7 +45,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	if t, ok := nc.(*net.TCPConn); ok {
 		t.SetKeepAliveConfig(keepAlive)
 	}
-	nc = socket.Wrap(nc)
+	nc = socket.WrapClient(nc)
 	c := &conn{nc: nc}
 	c.sock, _ = nc.(*socket.Conn)
 	c.client.srv = s

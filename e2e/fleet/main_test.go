@@ -11,13 +11,14 @@ import (
 )
 
 var (
-	from     = flag.String("from", "8577cc4", "commit that the nodes run before the upgrade, by default 0.6.0; empty for this build")
-	clients  = flag.Int("clients", 10_000, "clients of all proxies together")
-	proxies  = flag.Int("proxies", 20, "proxies")
-	rate     = flag.Int("rate", 2000, "calls a second of all clients together")
-	settle   = flag.Duration("settle", 6*time.Second, "time under load after each fault")
-	direct   = flag.Int("direct", 4000, "TLS clients that reconnect to the leader at once")
-	requests = flag.Int("requests", 3000, "requests that each have their own connection")
+	from      = flag.String("from", "8577cc4", "commit that the nodes run before the upgrade, by default 0.6.0; empty for this build")
+	clients   = flag.Int("clients", 10_000, "clients of all proxies together")
+	proxies   = flag.Int("proxies", 20, "proxies")
+	rate      = flag.Int("rate", 2000, "calls a second of all clients together")
+	settle    = flag.Duration("settle", 6*time.Second, "time under load after each fault, and of each stream")
+	direct    = flag.Int("direct", 4000, "TLS clients that reconnect to the leader at once")
+	requests  = flag.Int("requests", 3000, "requests that each have their own connection")
+	streaming = flag.Int("streaming", 40, "clients that send without waiting for replies")
 )
 
 func TestMain(m *testing.M) { framework.Main(m) }

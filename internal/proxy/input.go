@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/base/socket"
 	"limitd/internal/proxy/link"
 	"limitd/internal/wire"
 )
@@ -61,9 +62,22 @@ func (in *input) add(n int) {
 	if in.filled && cap(in.buf) < link.MaxBatch {
 		defer in.resize(link.MaxBatch) // this client sends pipelines
 	}
-	for in.err == nil && in.whole < len(in.buf) {
-		inline := in.buf[in.whole] != '*'
-		args, size, err := in.parser.Next(in.buf[in.whole:], in.args[:0])
+	in.parse()
+	// A session gives up the processor when it waits for a node. A stream of empty commands never makes it wait.
+	if in.filled && len(in.sizes) == 0 {
+		socket.Yield()
+	}
+}
+
+// parse finds further whole commands. It encodes inline commands as arrays, because the parser has changed
+// their bytes, and removes empty commands, which get no reply.
+func (in *input) parse() {
+	from := in.whole
+	rest := in.buf[from:]
+	var encoded []byte // replaces what lies between from and rest, in one move
+	for in.err == nil && len(rest) > 0 {
+		inline := rest[0] != '*'
+		args, size, err := in.parser.Next(rest, in.args[:0])
 		if err == wire.ErrIncomplete {
 			break
 		}
@@ -72,8 +86,14 @@ func (in *input) add(n int) {
 			break
 		}
 		in.noteKind(args)
-		if inline || len(args) == 0 {
-			size = in.rewrite(size, args)
+		rewriting := from+len(rest) < len(in.buf)
+		rest = rest[size:]
+		if rewriting || inline || len(args) == 0 {
+			before := len(encoded)
+			encoded = appendArgs(encoded, args)
+			size = len(encoded) - before
+		} else {
+			from += size
 		}
 		if size > 0 {
 			in.sizes = append(in.sizes, size)
@@ -85,6 +105,7 @@ func (in *input) add(n int) {
 			in.parser.Shrink()
 		}
 	}
+	in.buf = slices.Replace(in.buf, from, len(in.buf)-len(rest), encoded...)
 }
 
 var hashSeed = maphash.MakeSeed()
@@ -103,18 +124,15 @@ func (in *input) noteKind(args [][]byte) {
 	}
 }
 
-// rewrite replaces the next command with its encoding as an array, and returns its new size. The parser
-// has changed the bytes of an inline command. An empty command, which gets no reply, is removed.
-func (in *input) rewrite(size int, args [][]byte) int {
-	var array []byte
+// appendArgs appends a command as an array, unless it is empty.
+func appendArgs(dst []byte, args [][]byte) []byte {
 	if len(args) > 0 {
-		array = redcon.AppendArray(nil, len(args))
+		dst = redcon.AppendArray(dst, len(args))
 	}
 	for _, arg := range args {
-		array = redcon.AppendBulk(array, arg)
+		dst = redcon.AppendBulk(dst, arg)
 	}
-	in.buf = slices.Replace(in.buf, in.whole, in.whole+size, array...)
-	return len(array)
+	return dst
 }
 
 // batch returns the first commands: as many as a batch may have, but at least one.

@@ -14,6 +14,7 @@ import (
 	"limitd/internal/api/prom"
 	"limitd/internal/api/upstash"
 	"limitd/internal/base/osutil"
+	"limitd/internal/base/socket"
 	"limitd/internal/service/admin"
 	"limitd/limiter"
 )
@@ -76,7 +77,7 @@ func (s *server) acceptHTTP(ln net.Listener, o Options, node replica, maxMemory 
 		s.log.Warn("serving only health checks and metrics over HTTP: the API and the console need a password or a loopback address", "address", o.Node.HTTP)
 	}
 	go func() {
-		if err := s.http.api.Serve(ln); err != nil {
+		if err := s.http.api.Serve(socket.Listener{Listener: ln}); err != nil {
 			s.failed <- fmt.Errorf("accept HTTP clients on %s: %w", ln.Addr(), err)
 		}
 	}()

@@ -17,6 +17,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"sync"
 	"syscall"
 
@@ -27,6 +28,10 @@ import (
 
 // maxRaw bounds the bytes of a raw call, because the garbage collector has to wait for its end.
 const maxRaw = 64 << 10
+
+// yieldAfter is how many bytes of a client's backlog are read before other goroutines get to run.
+// It is the size of the smallest buffer that a front end reads into, that of net/http.
+const yieldAfter = 4 << 10
 
 // stream is what TCP and Unix connections have in common.
 type stream interface {
@@ -61,13 +66,37 @@ func Wrap(nc net.Conn) net.Conn {
 	return c
 }
 
-// Listener wraps the connections that it accepts.
+// WrapClient is Wrap for a connection from a client. Its reads yield the processor while the client
+// sends faster than it is served.
+//
+// Such reads never wait, so Go would let each connection run for 10 to 20 ms at a time. A few dozen of them
+// would then delay Raft's messages and a proxy's probes by more than the silence timeout.
+func WrapClient(nc net.Conn) net.Conn {
+	nc = Wrap(nc)
+	if c, ok := nc.(*Conn); ok {
+		c.in.yield = Yield
+	}
+	return nc
+}
+
+// yielding is a semaphore that keeps Go's run queue short, however many clients have a backlog.
+var yielding = make(chan struct{}, 4*runtime.GOMAXPROCS(0))
+
+// Yield lets other goroutines run before one that serves a client with a backlog. It holds the semaphore
+// only while it is runnable, so no client can block another.
+func Yield() {
+	yielding <- struct{}{}
+	runtime.Gosched()
+	<-yielding
+}
+
+// Listener applies [WrapClient] to the connections that it accepts.
 type Listener struct{ net.Listener }
 
 // Accept implements net.Listener.
 func (l Listener) Accept() (net.Conn, error) {
 	nc, err := l.Listener.Accept()
-	return Wrap(nc), err
+	return WrapClient(nc), err
 }
 
 // transfer holds the arguments and results of one read or write, which a closure would have to allocate.
@@ -84,6 +113,9 @@ type reader struct {
 	transfer
 	lender Lender // nil: buf is the caller's
 	late   error  // followed the data of the last read; the kernel reports it only once
+
+	yield   func() // nil: reads never yield
+	backlog int    // bytes of consecutive reads that filled their buffers, since the last yield
 }
 
 // A Lender provides a read buffer only while there may be input, so that an idle connection needs none.
@@ -114,6 +146,11 @@ func (c *Conn) read(b []byte, l Lender, wait bool) (int, error) {
 	r.transfer = transfer{buf: b, wait: wait}
 	r.lender = l
 	err := c.raw.Read(r.callback)
+	// Yielding before the read could let a short deadline pass although input is there.
+	if r.yield != nil && r.backlog >= yieldAfter {
+		r.backlog = 0
+		r.yield()
+	}
 	return c.finish("read", &r.transfer, err)
 }
 
@@ -127,6 +164,10 @@ func (r *reader) attempt(fd uintptr) bool {
 		}
 	}
 	r.n, r.err = r.fill(int(fd), b)
+	r.backlog += r.n
+	if r.n < len(b) {
+		r.backlog = 0
+	}
 	if r.err != syscall.EAGAIN {
 		return true
 	}

@@ -292,3 +292,29 @@ func TestNoAllocations(t *testing.T) {
 		t.Errorf("%v allocations per exchange", allocs)
 	}
 }
+
+func TestReadsYieldOnlyDuringAClientsBacklog(t *testing.T) {
+	near, far := pair(t, "tcp")
+	if near.in.yield == nil || far.in.yield != nil {
+		t.Fatal("the accepted connection must yield, and the dialled one must not")
+	}
+	for _, tc := range []struct{ sent, buffer, yields int }{
+		{sent: 100, buffer: yieldAfter, yields: 0},
+		{sent: 2 * yieldAfter, buffer: 4 * yieldAfter, yields: 0},
+		{sent: 4 * yieldAfter, buffer: yieldAfter, yields: 4},
+		{sent: 4 * yieldAfter, buffer: yieldAfter / 8, yields: 4},
+	} {
+		yields := 0
+		near.in.yield = func() { yields++ }
+		_, err := far.Write(noise(tc.sent))
+		check(t, err)
+		await(t, "the input", func() bool { return near.Unread() == tc.sent })
+		for near.Unread() > 0 {
+			_, err := near.Read(make([]byte, tc.buffer))
+			check(t, err)
+		}
+		if yields != tc.yields {
+			t.Errorf("%+v: got %d yields", tc, yields)
+		}
+	}
+}
