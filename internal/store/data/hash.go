@@ -93,6 +93,7 @@ func hgetall(as ReplyType, columns ...int) func(*DB, [][]byte) Reply {
 			rows = append(rows, row{sequence, [2][]byte{name, stored[size:]}})
 		})
 		slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.sequence, b.sequence) })
+		reply.Items = slices.Grow(reply.Items, len(rows)*len(columns))
 		for _, r := range rows {
 			for _, column := range columns {
 				reply.Items = append(reply.Items, Bulk(r.columns[column]))

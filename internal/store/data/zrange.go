@@ -1,9 +1,6 @@
 package data
 
-import (
-	"bytes"
-	"slices"
-)
+import "bytes"
 
 // openScores returns the ranks of the members from one score bound to another.
 func (db *DB) openScores(key, lowest, highest []byte) (v *value, from, to int) {
@@ -25,18 +22,23 @@ func (db *DB) openScores(key, lowest, highest []byte) (v *value, from, to int) {
 }
 
 func (v *value) members(from, to int, start end, withScores bool) Reply {
-	keys := make([][]byte, 0, to-from)
-	v.each(v.len()+from, v.len()+to, func(key, _ []byte) { keys = append(keys, key) })
+	as, width := ReplyArray, 1
+	if withScores && from < to {
+		as, width = ReplyPairs, 2
+	}
+	items := make([]Reply, width*(to-from))
+	at, step := 0, width
 	if start == back {
-		slices.Reverse(keys)
+		at, step = len(items)-width, -width
 	}
-	reply := Array()
-	for _, key := range keys {
-		if reply.Items = append(reply.Items, Bulk(key[9:])); withScores {
-			reply.Type, reply.Items = ReplyPairs, append(reply.Items, double(scoreOf(key[1:])))
+	v.each(v.len()+from, v.len()+to, func(key, _ []byte) {
+		items[at] = Bulk(key[9:])
+		if withScores {
+			items[at+1] = double(scoreOf(key[1:]))
 		}
-	}
-	return reply
+		at += step
+	})
+	return Reply{Type: as, Items: items}
 }
 
 func (v *value) removeRanks(from, to int) Reply {

@@ -154,15 +154,15 @@ func find(c call) []value {
 		if c.spend(len(before) / 32); found {
 			return c.results(number(from+len(before)+1), number(from+len(before)+len(pattern)))
 		}
-	} else if m := newMatcher(c, true); m.search(from) {
+	} else if m := sharedMatcher(c, true); m.search(from) {
 		return append(c.results(number(m.from+1), number(m.to)), m.values()[:len(m.captures)]...)
 	}
 	return c.result(value{})
 }
 
 func match(c call) []value {
-	if m := newMatcher(c, true); m.search(start(c, m.subject)) {
-		return m.values()
+	if m := sharedMatcher(c, true); m.search(start(c, m.subject)) {
+		return m.appendValues(c.results())
 	}
 	return c.result(value{})
 }

@@ -73,8 +73,16 @@ type matcher struct {
 	from, to int // of the last match
 }
 
-// newMatcher takes the subject and the pattern from the first two arguments.
+// newMatcher is sharedMatcher for a builtin that lets Lua code run while it needs the matcher.
 func newMatcher(c call, mayAnchor bool) *matcher {
+	m := sharedMatcher(c, mayAnchor)
+	m.captures = slices.Clone(m.captures)
+	return &m
+}
+
+// sharedMatcher takes the subject and the pattern from the first two arguments. The next match of the
+// same pattern overwrites its captures.
+func sharedMatcher(c call, mayAnchor bool) matcher {
 	key := patternKey{c.stringArg(2), mayAnchor}
 	m, ok := c.patterns[key]
 	if !ok {
@@ -83,8 +91,8 @@ func newMatcher(c call, mayAnchor bool) *matcher {
 			c.patterns[key] = m
 		}
 	}
-	m.subject, m.captures = c.stringArg(1), slices.Clone(m.captures)
-	return &m
+	m.subject = c.stringArg(1)
+	return m
 }
 
 type patternKey struct {
@@ -263,7 +271,9 @@ func (m *matcher) balanced(s string, open, shut byte) int {
 func (m *matcher) whole() string { return m.subject[m.from:m.to] }
 
 // values are the captures of the last match, or the whole match if there are none.
-func (m *matcher) values() (all []value) {
+func (m *matcher) values() []value { return m.appendValues(nil) }
+
+func (m *matcher) appendValues(all []value) []value {
 	for _, c := range m.captures {
 		if c.position {
 			all = append(all, number(c.from+1))
@@ -271,7 +281,7 @@ func (m *matcher) values() (all []value) {
 			all = append(all, str(m.subject[c.from:c.to]))
 		}
 	}
-	if all == nil {
+	if len(m.captures) == 0 {
 		all = append(all, str(m.whole()))
 	}
 	return all
