@@ -42,6 +42,8 @@ var kinds = [...]kind{
 	{"max number of clients reached", "resp.max_clients"},
 	{"http.max_clients", "http.max_clients"},
 	{"http.max_upstash_body", "http.max_upstash_body"},
+	{phrase: "faster than the leader can run"},
+	{phrase: "are spaced out"},
 	{phrase: "too big inline request"},
 	{phrase: "command takes at most"},
 	{phrase: "too many patterns"},

@@ -40,7 +40,7 @@ func (l *Loop) shed(left []*Task) []*Task {
 	return slices.DeleteFunc(left, func(t *Task) bool {
 		old := t.queued < oldest
 		if old {
-			t.fail(call.Busy, call.Busy)
+			t.refuse(l.sched.refusal(t, l.began))
 		}
 		return old
 	})
@@ -76,7 +76,7 @@ func (l *Loop) nextTasks(dst []*Task) (_ []*Task, resume int64) {
 // decideTasks decides calls until the round is full or its time is over. It moves the tasks
 // that it has begun to the front, and returns their number.
 func (l *Loop) decideTasks(r *engine.Round, tasks []*Task, now int64) (begun int) {
-	timed, end := l.cfg.RoundTime > 0, now+int64(l.cfg.RoundTime)
+	timed, end := l.cfg.RoundTime > 0, now+int64(l.sched.roundTime(tasks, now, l.cfg.RoundTime))
 	for i, t := range tasks {
 		numbered := t.id.Number != 0
 		if numbered && !r.Full() {

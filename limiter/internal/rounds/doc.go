@@ -30,8 +30,10 @@
 //   - Quick charges of one limit are timed in runs of 32. Up to 2 µs of each does not count towards
 //     the round's time, because a commit costs more than they do.
 //   - Kinds that take 2 ms or more are slow. They get their own rounds, which alternate with the
-//     others. Once a slow call has made others wait, that user's slow calls pause for a time that
-//     grows with the square of its duration.
+//     others. Once a slow call has made another user wait, its user's slow calls pause for a time that
+//     grows with the square of its duration. They pause for the same user's calls only in a flood:
+//     when more of them wait than could run within the request timeout.
+//   - When tasks have waited long and commits are slow, a round may take up to four times as long.
 //   - When tasks are left over, the next round takes them in the order in which they would finish
 //     if time were shared equally between users, and then between their connections.
 //   - A full queue refuses the largest task of the user who has queued most, which need not be

@@ -28,6 +28,9 @@ type leader struct {
 	close   func()
 	hangs   atomic.Bool // entries stay in flight until the test ends
 	deposed atomic.Bool
+
+	chargeTime time.Duration // of a call that needs room
+	commitTime time.Duration
 }
 
 // noPolicies is the compiler of a state without a policy document.
@@ -42,7 +45,12 @@ func withLeader(t *testing.T, test func(*testing.T, *leader)) {
 			RequestTimeout: time.Second, RoundTime: 5 * time.Millisecond, MaxAsyncLag: 100 * time.Millisecond,
 			AsyncFlush: 10 * time.Millisecond, MaxQueue: 100, MaxQueueBytes: 1 << 20,
 		}
-		g.l = New(cfg, engine.New(engine.Config{}, g.f, noPolicies{}), node.Adapt(g, g), node.Clock{Start: time.Now()})
+		var deciding engine.Config
+		deciding.DiskLow = func() bool {
+			time.Sleep(g.chargeTime)
+			return false
+		}
+		g.l = New(cfg, engine.New(deciding, g.f, noPolicies{}), node.Adapt(g, g), node.Clock{Start: time.Now()})
 		g.close = sync.OnceFunc(func() {
 			g.l.Close()
 			g.l.Wait()
@@ -65,6 +73,7 @@ func (g *leader) Commit(entry []byte) (uint64, fsm.Outcome) {
 		<-g.t.Context().Done()
 		return 0, fsm.Unknown
 	}
+	time.Sleep(g.commitTime)
 	index := g.f.Applied() + 1
 	return index, g.f.Apply(&raft.Log{Index: index, Term: 1, Data: entry}).(fsm.Result).Outcome
 }

@@ -65,6 +65,7 @@ func New(cfg Config, e *engine.Engine, n *node.Node, clock node.Clock) *Loop {
 		engine:     e,
 		node:       n,
 		clock:      clock,
+		sched:      scheduler{timeout: cfg.RequestTimeout},
 		deadlines:  chore.New(),
 		stop:       make(chan struct{}),
 		roundsOver: make(chan struct{}),

@@ -165,6 +165,7 @@ func (l *Loop) closeRound(rd, next *round) (continued bool) {
 	l.async.inFlight = rd
 	l.deciding.Unlock()
 
+	proposed := l.clock.Now()
 	var index uint64
 	var outcome fsm.Outcome
 	var turn fsm.Turn
@@ -174,6 +175,7 @@ func (l *Loop) closeRound(rd, next *round) (continued bool) {
 		index, outcome = l.node.Commit(entry)
 		next = nil
 	}
+	l.sched.commit = averaged(l.sched.commit, time.Duration(l.clock.Now()-proposed))
 	l.traceOutcome(rd, index, outcome.String())
 	if rd.waiting > 0 {
 		l.pace.took(l.clock.Now() - l.began)

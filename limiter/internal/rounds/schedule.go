@@ -17,8 +17,10 @@ import (
 //   - When tasks are left over, the next round takes them in the order in which they would
 //     finish if the time were shared equally between users, and then between their connections.
 //   - Calls that are predicted to be slow get rounds of their own, which alternate with the others.
-//   - After a slow call has made quick ones wait, its user's slow calls pause. The pause grows
-//     with the square of the call's duration, as does the total delay that the call causes.
+//   - After a slow call has made another user's quick ones wait, its user's slow calls pause. The pause
+//     grows with the square of the call's duration, as does the total delay that the call causes.
+//   - A user's own quick calls start the pauses only in a flood: when more slow calls wait than could run
+//     within the request timeout. Otherwise the leader would idle, and then refuse calls that it had time for.
 const (
 	slowCall    = 2 * time.Millisecond
 	simpleCall  = 2 * time.Microsecond
@@ -27,15 +29,20 @@ const (
 	pauseScale  = 4 * time.Millisecond // a call of this length is followed by an equal pause
 	maxPause    = 500 * time.Millisecond
 	contendedBy = time.Second // how long after such a wait the pauses stay in force
+	maxStretch  = 4           // the longest round, as a multiple of Config.RoundTime
 )
 
 // scheduler is guarded by Loop.deciding. Its times are those of Loop.clock.
 type scheduler struct {
 	costs
-	crowded bool // the last round left tasks waiting
+	timeout time.Duration // Config.RequestTimeout
+	commit  time.Duration // a moving average of the time that an entry is in flight; only runRounds uses it, without the lock
+	crowded bool          // the last round left tasks waiting
+	flooded bool          // the slow calls that waited for the last round need more than timeout
 
 	slowRound      bool                 // the present round is one for slow calls
 	slowEnded      int64                // when the last slow call ended
+	slowOwner      call.Owner           // whose call that was
 	contendedUntil int64                // until then, pauses apply
 	pausedUntil    map[call.Owner]int64 // of the users who have made slow calls
 }
@@ -46,6 +53,9 @@ func (s *scheduler) pick(tasks []*Task, now int64) (n int, resume int64) {
 	quick, slow := 0, 0
 	for _, t := range tasks {
 		t.slow = s.predict(t.nextKind()) >= slowCall
+	}
+	s.flooded = s.isFlood(tasks)
+	for _, t := range tasks {
 		s.noteWait(t, now)
 	}
 	resume = s.contendedUntil
@@ -73,9 +83,49 @@ func (s *scheduler) pick(tasks []*Task, now int64) (n int, resume int64) {
 	return n, resume
 }
 
-// noteWait starts the pauses if a slow call has made a quick task wait.
+// isFlood reports whether the slow calls at the front of the tasks need more than the request timeout.
+func (s *scheduler) isFlood(tasks []*Task) bool {
+	var work time.Duration
+	for _, t := range tasks {
+		for i := t.next; t.slow && i < len(t.calls); i++ {
+			each := s.predict(kindOf(&t.calls[i]))
+			if each < slowCall {
+				break
+			}
+			work += each
+			if work > s.timeout {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// roundTime returns how long a round may decide these tasks. The leader idles during a commit. So once a
+// task has waited for an eighth of the request timeout, a round may take as long as three commits.
+func (s *scheduler) roundTime(tasks []*Task, now int64, usual time.Duration) time.Duration {
+	behind := slices.ContainsFunc(tasks, func(t *Task) bool { return now-t.queued > int64(s.timeout/8) })
+	if !behind {
+		return usual
+	}
+	return min(max(usual, 3*s.commit), maxStretch*usual)
+}
+
+// refusal returns the error for a task that has waited too long.
+func (s *scheduler) refusal(t *Task, now int64) error {
+	const waited = "this call waited for half of limits.request_timeout; not charged, retry later"
+	each := s.predict(t.nextKind()).Round(time.Microsecond)
+	if t.slow && now < s.contendedUntil {
+		return call.Errorf(call.Busy, "BUSY this user's slow calls (about %v each) are spaced out so that quick calls can run, and "+waited, each)
+	}
+	return call.Errorf(call.Busy, "BUSY calls arrive faster than the leader can run them (about %v for one like this, and %v for a commit), and "+waited,
+		each, s.commit.Round(time.Microsecond))
+}
+
+// noteWait starts the pauses if a slow call has made a quick task wait, either another user's or in a flood.
 func (s *scheduler) noteWait(t *Task, now int64) {
-	if !t.slow && t.queued < s.slowEnded && t.next == 0 {
+	delayed := !t.slow && t.queued < s.slowEnded && t.next == 0
+	if delayed && (s.flooded || t.owner() != s.slowOwner) {
 		s.contendedUntil = now + int64(contendedBy)
 	}
 }
@@ -134,7 +184,9 @@ func (s *scheduler) ran(k kind, began, ended int64) {
 	if s.pausedUntil == nil {
 		s.pausedUntil = map[call.Owner]int64{}
 	}
-	s.slowEnded, s.pausedUntil[k.owner] = ended, ended+int64(min(took*took/pauseScale, maxPause))
+	s.slowEnded = ended
+	s.slowOwner = k.owner
+	s.pausedUntil[k.owner] = ended + int64(min(took*took/pauseScale, maxPause))
 }
 
 // maxKinds bounds the kinds of call whose cost is remembered. Beyond it, all are forgotten.

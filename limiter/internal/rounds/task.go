@@ -69,6 +69,14 @@ func (t *Task) fail(s, inFlight call.Status) {
 	t.complete()
 }
 
+// refuse gives the unanswered calls an error, and completes the task. None of them may be in an entry.
+func (t *Task) refuse(err error) {
+	for ; t.next < len(t.calls); t.next++ {
+		call.SetError(&t.calls[t.next], err)
+	}
+	t.complete()
+}
+
 // reroute completes a task whose unanswered calls certainly had no effect, so that its submitter routes them again.
 func (t *Task) reroute() { t.complete() }
 
