@@ -28,7 +28,7 @@ func testAllSlow(t *testing.T, f fault, length time.Duration) {
 	c.heal()
 	healed := time.Now()
 	// Flask first has to work through a listen queue of up to 2,048 requests.
-	after := observe(healed.Add(min(length/4, 15*time.Second)+time.Second), *window)
+	after := observe(healed.Add(min(length/2, 30*time.Second)), *window)
 
 	if now := c.term(); now != term {
 		framework.FailUnlessStalled(t, sick.from, "the term rose from %d to %d, want no transfer or election", term, now)

@@ -66,7 +66,7 @@ func (s sickness) test(t *testing.T, victim int) {
 				t.Errorf("%s paused for longer than the proxy's timeout: %v", app.name, slow)
 			}
 		} else {
-			checkOutcomes(t, app.name, all, admitted, denied, failedOpen)
+			checkOutcomes(t, app.name, all, admitted, denied, failedOpen, timedOut)
 		}
 	}
 }

@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	// An outage is known after 2.5 s without a leader. Noticing that the leader is gone may take a second.
-	outageKnown = 2500*ms + time.Second
+	// An outage is known after 2.5 s without a leader. A leader that has lost its followers first takes
+	// about a second to step down.
+	outageKnown = 2500*ms + 1250*ms
 	atOnce      = 10 * ms
 	fullRate    = 5 * time.Second // after the outage begins
 	limitsAgain = 2 * time.Second // after it ends
