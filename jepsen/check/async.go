@@ -54,7 +54,11 @@ func checkAsyncLoss(e *evidence, r *result) {
 			continue
 		}
 		at, known := e.clocks.harnessTime(d.row)
-		if !known || e.failureNear(at.lo, at.hi) {
+		if !known {
+			r.Skipped++
+			continue
+		}
+		if e.failureNear(at.lo, at.hi) {
 			continue
 		}
 		judged++
@@ -95,6 +99,10 @@ func checkAsyncOrder(e *evidence, r *result) {
 // It compares the earliest harness time of the answer with the latest of that round, and skips a
 // term whose leader's clock cannot be placed.
 func checkAsyncLease(e *evidence, r *result) {
+	for _, term := range e.clocks.terms {
+		_, known := e.clocks.bootOffset[term.leader]
+		r.Skipped += oneIf(!known)
+	}
 	for _, d := range e.early {
 		if d.op == nil {
 			continue

@@ -37,6 +37,22 @@ func newClocks(e *evidence) clocks {
 	return clocks{bootOffset: e.bootOffsets(), terms: e.termClocks()}
 }
 
+// checkClocks verifies that the decisions can be placed in harness time, because other checkers pass
+// over those that cannot. Contradictory bounds make the run unknown. A node has no bounds if none of its
+// answers reached a client, and its decisions then count as skipped.
+func checkClocks(e *evidence, r *result) {
+	for _, n := range e.nodes {
+		if offset := e.clocks.bootOffset[n.name]; offset.empty() {
+			r.undecided(example("the boot clock of %s is at least %d and at most %d ns ahead of the clients' clock", n.name, offset.lo, offset.hi).onNode(n.name))
+		}
+	}
+	for _, d := range slices.Concat(e.decisions, e.early) {
+		_, known := e.clocks.harnessTime(d.row)
+		r.Checked++
+		r.Skipped += oneIf(!known)
+	}
+}
+
 // bootOffsets bounds each node's boot time minus harness time, from the rows that were written
 // between the start and the end of an operation.
 func (e *evidence) bootOffsets() map[string]span {

@@ -192,7 +192,7 @@ var defects = []struct {
 		r.Node, r.Calls = other.id, nil
 		other.rows = append(other.rows, r)
 	}},
-	{name: "what was asked later was decided earlier", check: "witness", too: "monotone, porcupine", spoil: func(t *testing.T, w *world) {
+	{name: "what was asked later was decided earlier", check: "witness", too: "clocks, monotone, porcupine", spoil: func(t *testing.T, w *world) {
 		tag := w.events[len(w.events)/4].Tag
 		w.answered(t, len(w.events)/4, func(e *history.Event) bool {
 			if !charge(e) || !w.charged(e.Tag) {
@@ -320,7 +320,7 @@ func TestEachDefectIsReportedByItsCheck(t *testing.T) {
 						if len(c.Examples) == 0 || c.Examples[0].Says == "" {
 							t.Errorf("%s says nothing", c.Name)
 						}
-					case c.Status == Unknown, c.Status == Invalid && !strings.Contains(d.too+",", c.Name+","):
+					case c.Status == Unknown && c.Name != "clocks", c.Status != Valid && !strings.Contains(d.too+",", c.Name+","):
 						t.Errorf("seed %d: %s is %s too: %+v", seed, c.Name, c.Status, c.Examples[:min(2, len(c.Examples))])
 					}
 				}
@@ -377,5 +377,17 @@ func TestARunBelowItsGatesShowsNothing(t *testing.T) {
 	v := judge(t, w)
 	if v.Status != Unknown || v.Checks[0].Name != "gates" || v.Checks[0].Status != Unknown || len(v.Checks[0].Examples) != 2 {
 		t.Errorf("%s", show(v))
+	}
+}
+
+func TestARunWithContradictoryClocksShowsNothing(t *testing.T) {
+	w := simulate(1, "", 12, 150)
+	w.find(t, 100, func(r *trace.Row) bool { return r.Kind == trace.Local }).Boot += 10 * second
+	v := judge(t, w)
+	named := func(name string) Result {
+		return v.Checks[slices.IndexFunc(v.Checks, func(c Result) bool { return c.Name == name })]
+	}
+	if v.Status == Valid || named("clocks").Status != Unknown || named("local-denials").Skipped == 0 {
+		t.Error(show(v))
 	}
 }

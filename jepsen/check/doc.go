@@ -68,6 +68,7 @@
 //
 //	gates                the run did enough to deserve a verdict
 //	logs                 no node panicked, raced or diverged
+//	clocks               the nodes' clocks can be related to the clients' clock
 //	replicas             all nodes applied the same entries
 //	durability           acknowledged changes are in the final state
 //	all-or-none          a call charges all of its limits or none

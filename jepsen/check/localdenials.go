@@ -85,7 +85,11 @@ func isFreeTakeAll(c *trace.Call) bool {
 // verifyTime verifies that the time of a local answer was not ahead of the leader's.
 func (c *localChecker) verifyTime(d *decision) {
 	latest, known := c.e.latestLeaderTime(d.local)
-	if known && d.row.At > latest {
+	if !known {
+		c.r.Skipped++
+		return
+	}
+	if d.row.At > latest {
 		c.r.violation(d.example("%s answered alone at %d, and the leader's time was %d at most, %d ns less",
 			d.row.Node, d.row.At, latest, d.row.At-latest))
 	}

@@ -46,6 +46,8 @@ func (r *result) status() Status {
 		return Unknown
 	case r.Checked == 0: // a checker that examined nothing has shown nothing
 		return Unknown
+	case r.Skipped > r.Checked/2:
+		return Unknown
 	}
 	return Valid
 }

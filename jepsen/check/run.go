@@ -19,6 +19,7 @@ type checker struct {
 var generalCheckers = []checker{
 	{"gates", "all", "the run did enough of what it is for to be worth a verdict", checkGates},
 	{"logs", "all", "no node panicked, raced, or diverged", checkLogs},
+	{"clocks", "all", "the nodes' clocks can be related to the clients' clock, as the checks of time need", checkClocks},
 	{"replicas", "P5", "every node applied the same entries to the same effect at the same index, and every snapshot is the state that the log makes", checkReplicas},
 	{"durability", "P2", "what was acknowledged took effect, and every node has it at the end", checkDurability},
 	{"all-or-none", "P4", "of a call that names several limits all are charged or none, in one entry", checkAllOrNone},

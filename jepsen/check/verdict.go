@@ -23,6 +23,7 @@ type Result struct {
 	Says     string           `json:"says"`    // the property, in one sentence
 	Status   Status           `json:"status"`
 	Checked  int64            `json:"checked"`            // how many items it examined; 0 is never valid
+	Skipped  int64            `json:"skipped,omitempty"`  // how many items it could not judge, for lack of clock bounds
 	Examples []Example        `json:"examples,omitempty"` // the first findings
 	Figures  map[string]int64 `json:"figures,omitempty"`
 }

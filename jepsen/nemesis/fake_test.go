@@ -28,8 +28,9 @@ type fakeLab struct {
 	undialable string // the target of the firewall rules
 	clings     bool   // it leads nevertheless
 
-	counters map[string]int // of the floods
-	miscount int            // added to a counter when it is read
+	counters     map[string]int // of the floods
+	refusesReads bool           // of those counters
+	miscount     int            // added to a counter when it is read
 
 	lab.Lab
 	dir     string // of the history
@@ -236,6 +237,8 @@ func (l *fakeLab) answer(id string, args []string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch line := strings.Join(args, " "); {
+	case args[0] == "GET" && l.refusesReads:
+		return "-BUSY\r\n"
 	case line == "INFO":
 		role, leads := "follower", l.leading() == id
 		if leads {

@@ -122,6 +122,27 @@ func (e *Env) As(name string, r *rand.Rand) *Env {
 type complaints struct {
 	mu  sync.Mutex
 	all []string
+
+	pending []func() error // see afterHealing
+}
+
+// afterHealing leaves a check to Operate, which runs it when all members serve again. Operate repeats a
+// check that returns an error, and fails if that lasts. The Env must come from As.
+func (e *Env) afterHealing(check func() error) {
+	e.says.mu.Lock()
+	defer e.says.mu.Unlock()
+	e.says.pending = append(e.says.pending, check)
+}
+
+// runPendingChecks must not run beside a nemesis that calls afterHealing.
+func (e *Env) runPendingChecks() error {
+	for e.says != nil && len(e.says.pending) > 0 {
+		if err := e.says.pending[0](); err != nil {
+			return err
+		}
+		e.says.pending = e.says.pending[1:]
+	}
+	return nil
 }
 
 func (e *Env) complain(format string, args ...any) {

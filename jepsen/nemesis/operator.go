@@ -34,6 +34,9 @@ func (e *Env) Operate() error {
 	}
 	for before := late(); ; {
 		anew, err := e.operate(time.Since(began))
+		if err == nil {
+			err = e.runPendingChecks()
+		}
 		if err == nil || errors.Is(err, errHopeless) {
 			return err
 		}

@@ -3,6 +3,7 @@ package nemesis
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -11,9 +12,12 @@ func TestAFloodsCounterMustMatchItsReplies(t *testing.T) {
 	for miscount, complaints := range map[int]int{1: 2, 0: 0, -1: 1} {
 		inBubble(t, fmt.Sprint(miscount), func(t *testing.T, ctx context.Context) {
 			e, l := newEnv(t, 3, 0)
-			l.miscount = miscount
 			found, _ := Find("overload")
-			if err := found[0].Run(ctx, e); err != nil {
+			if err := found[0].Run(ctx, e.As("overload", e.Rand)); err != nil {
+				t.Fatal(err)
+			}
+			l.miscount = miscount // only a read after the fault sees it
+			if err := e.Operate(); err != nil {
 				t.Fatal(err)
 			}
 			if len(l.counters) != 2 || len(e.Complaints()) != complaints {
@@ -21,4 +25,18 @@ func TestAFloodsCounterMustMatchItsReplies(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnUnreadableFloodCounterFailsTheRun(t *testing.T) {
+	inBubble(t, "overload", func(t *testing.T, ctx context.Context) {
+		e, l := newEnv(t, 3, 0)
+		l.refusesReads = true
+		found, _ := Find("overload")
+		if err := found[0].Run(ctx, e.As("overload", e.Rand)); err != nil {
+			t.Fatal(err)
+		}
+		if err := e.Operate(); !strings.Contains(fmt.Sprint(err), "cannot read the counter") {
+			t.Errorf("Operate returned %v", err)
+		}
+	})
 }
