@@ -51,7 +51,7 @@ type Options struct {
 	PoolSize           int         // connections to each node; default 100
 
 	// Timeout bounds a command with its retries. Keep it below the cluster's limits.id_ttl.
-	// The default of 5 s outlasts an election.
+	// The default of 5 s outlasts an election. In a longer outage, requests fail at once.
 	Timeout time.Duration
 	// AttemptTimeout bounds one try on one node, and so the time until a cancelled context is
 	// noticed. The default is 2 s, or half of Timeout if that is less. A try on a silent
@@ -83,17 +83,17 @@ type Client struct {
 	open  context.Context // ends with Close
 	close context.CancelFunc
 
-	closing       atomic.Bool // Close has begun: holds are still renewed and settled, but nothing is admitted
-	down, probing atomic.Bool // see watch
-	refreshing    atomic.Bool // see refresh
-	short         atomic.Pointer[shortLife]
-	logged        atomic.Pointer[time.Time] // see logError
-	leases        *leaser
-	logins        logins
-	settler       settler
-	pauses        pauses
-	waiters       atomic.Int32              // calls with WAIT
-	plainUntil    atomic.Pointer[time.Time] // see refusesOptions
+	closing    atomic.Bool            // Close has begun: holds are still renewed and settled, but nothing is admitted
+	outage     atomic.Pointer[outage] // nil while the cluster answers
+	refreshing atomic.Bool            // see refresh
+	short      atomic.Pointer[shortLife]
+	logged     atomic.Pointer[time.Time] // see logError
+	leases     *leaser
+	logins     logins
+	settler    settler
+	pauses     pauses
+	waiters    atomic.Int32              // calls with WAIT
+	plainUntil atomic.Pointer[time.Time] // see refusesOptions
 
 	// Tests replace these.
 	now      func() time.Time
@@ -162,12 +162,13 @@ func (c *Client) Close() (err error) {
 // do sends a command until a node answers it. Unless the command is idempotent, it is sent
 // again only if it certainly did not run.
 func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply any, err error) {
-	return c.send(ctx, idempotent, args, func() []any { return args }, new(false), sharing{})
+	return c.send(ctx, nil, idempotent, args, func() []any { return args }, new(false), sharing{})
 }
 
 // send is do, but only the first try has args, and the others the result of repeat. Once the command
 // may have run, it sets doubt, because that copy may still take effect after another has been answered.
-func (c *Client) send(ctx context.Context, idempotent bool, args []any, repeat func() []any, doubt *bool, with sharing) (reply any, err error) {
+// If the command decides a request r, it is not repeated while the cluster is down.
+func (c *Client) send(ctx context.Context, r *Request, idempotent bool, args []any, repeat func() []any, doubt *bool, with sharing) (reply any, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -184,6 +185,13 @@ func (c *Client) send(ctx context.Context, idempotent bool, args []any, repeat f
 	}
 	for try := 0; ; try++ {
 		node := c.current.Load()
+		down := r != nil && c.down(r)
+		if down {
+			var found bool
+			if node, found = c.respondingNode(); !found {
+				return nil, errStillDown
+			}
+		}
 		var sent bool
 		if reply, sent, err = c.attempt(ctx, deadline, node, args, with); err == nil {
 			c.refresh(node)
@@ -203,6 +211,7 @@ func (c *Client) send(ctx context.Context, idempotent bool, args []any, repeat f
 		}
 		_, replied := errors.AsType[*Error](err)
 		answered = answered || replied
+		c.nodes[node].responds.Store(replied)
 		if tlsRefusal(err) {
 			untrusted = fmt.Errorf("limitd: TLS with %s failed: %w", c.nodes[node].addr, err)
 		}
@@ -213,7 +222,8 @@ func (c *Client) send(ctx context.Context, idempotent bool, args []any, repeat f
 		args = repeat()
 		c.current.CompareAndSwap(node, (node+1)%uint32(len(c.nodes)))
 		var wait time.Duration
-		if (try+1)%len(c.nodes) == 0 && (idempotent || !inDoubt) {
+		repeatable := idempotent || !inDoubt
+		if (try+1)%len(c.nodes) == 0 && repeatable && !down {
 			wait = rand.N(25 * time.Millisecond << min(try/len(c.nodes), 4))
 		}
 		switch stop := c.pause(ctx, wait); {
@@ -221,7 +231,7 @@ func (c *Client) send(ctx context.Context, idempotent bool, args []any, repeat f
 			return nil, fmt.Errorf("%w: %w; last error: %w", ErrUnavailable, stop, err)
 		case stop != nil:
 			return nil, stop
-		case inDoubt && !idempotent:
+		case down || !repeatable:
 			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 	}

@@ -61,13 +61,32 @@ func TestFallback(t *testing.T) {
 	is(t, errorOf(c.Take(ctx, q)), ErrUnavailable)
 	q.Fallback = NewLocalLimit(2, time.Minute)
 	equal(t, must(c.Take(ctx, q)).Reason, ReasonFallback)
-	eventually(t, c.down.Load)
+	eventually(t, func() bool { return c.down(&q) })
 	is(t, must(c.Acquire(ctx, q, time.Second)).Commit(ctx), nil)
 	equal(t, must(c.Take(ctx, q)).RetryAfter, 30*time.Second)
 	r.cluster.Advance(30 * time.Second)
 	equal(t, must(c.Take(ctx, q)).Allowed, true)
 	r.cluster.Down.Store(false)
 	eventually(t, func() bool { return must(c.Take(ctx, q)).Reason == ReasonOK })
+}
+
+func TestALongOutageFailsCallsAtOnce(t *testing.T) {
+	r, ctx := newRig(t, Options{}), t.Context()
+	q := Request{Key: "k", Limit: "1000000/1s"}
+	r.cluster.Down.Store(true)
+	r.watch(&q, time.Now().Add(-time.Hour))
+	eventually(t, r.nodes[0].responds.Load)
+	err := errorOf(r.Take(ctx, q))
+	is(t, err, ErrUnavailable)
+	equal(t, errors.Is(err, context.DeadlineExceeded), false)
+	r.cluster.Down.Store(false)
+	eventually(t, func() bool { return !r.down(&q) })
+
+	// A node that responds is still asked, because it may be able to decide.
+	r.outage.Store(new(outage))
+	r.outage.Load().lasted.Store(int64(time.Hour))
+	r.nodes[0].responds.Store(true)
+	equal(t, must(r.Take(ctx, q)).Reason, ReasonOK)
 }
 
 func TestLocalLimitIsBounded(t *testing.T) {

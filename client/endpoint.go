@@ -3,10 +3,13 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -31,6 +34,7 @@ type endpoint struct {
 	nonvoter      atomic.Pointer[time.Time]  // when its last report said that it cannot lead, or nil
 	batchesChecks atomic.Bool                // it has had a check that may be batched, so its role matters
 	checking      atomic.Bool                // see watchCall
+	responds      atomic.Bool                // its last failure was an error reply
 
 	mu     sync.Mutex // orders abandon and close
 	closed bool
@@ -85,7 +89,7 @@ func (e *endpoint) dial(ctx context.Context, network string) (_ net.Conn, err er
 		e.logins.noteDial(e.addr, err)
 		e.logins.dialing.Add(-1)
 	}()
-	conn, err := redis.NewDialer(&redis.Options{DialTimeout: e.opts.AttemptTimeout, TLSConfig: e.opts.TLS})(ctx, network, e.addr)
+	conn, err := e.open(ctx, network)
 	if err != nil {
 		return nil, err
 	}
@@ -99,6 +103,27 @@ func (e *endpoint) dial(ctx context.Context, network string) (_ net.Conn, err er
 		return nil, err
 	}
 	return conn, nil
+}
+
+// open connects within AttemptTimeout after the name has been resolved. A lookup takes 5 s if a name server
+// is silent. No call waits for that: go-redis dials in the background, and keeps a late connection.
+func (e *endpoint) open(ctx context.Context, network string) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	dialer := &net.Dialer{Control: func(string, string, syscall.RawConn) error {
+		time.AfterFunc(e.opts.AttemptTimeout, cancel)
+		return nil
+	}}
+	dialer.KeepAliveConfig = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
+	connect := dialer.DialContext
+	if e.opts.TLS != nil {
+		connect = (&tls.Dialer{NetDialer: dialer, Config: e.opts.TLS}).DialContext
+	}
+	conn, err := connect(ctx, network, e.addr)
+	if errors.Is(err, context.Canceled) {
+		return nil, os.ErrDeadlineExceeded
+	}
+	return conn, err
 }
 
 // undialed defers the error of a dial to the handshake, because go-redis logs every failed

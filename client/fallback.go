@@ -109,10 +109,10 @@ func (c *Client) fallBack(ctx context.Context, r *Request, peek bool, cause erro
 	if err := c.logins.verdict(ctx); err != nil && errors.Is(cause, ErrUnavailable) {
 		return Decision{}, err
 	}
-	if errors.Is(cause, ErrUnavailable) && !c.down.Load() { // a full cluster still decides other calls
-		c.watch(r.command(mode{peek: true}))
+	if errors.Is(cause, ErrUnavailable) && !c.down(r) { // a full cluster still decides other calls
+		c.watch(r, time.Now())
 	}
-	if errors.Is(cause, ErrUnavailable) && !c.down.Load() && outOfTime(ctx) {
+	if errors.Is(cause, ErrUnavailable) && !c.down(r) && outOfTime(ctx) {
 		return Decision{}, cause
 	}
 	d := r.Fallback.decide(r, c.now(), peek)
@@ -125,23 +125,4 @@ func (c *Client) fallBack(ctx context.Context, r *Request, peek bool, cause erro
 func outOfTime(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ok && !time.Now().Before(deadline)
-}
-
-// watch repeats a peek in the background until the cluster answers. Once that has failed too,
-// requests with a fallback skip the cluster, so that they do not each wait for the timeout.
-func (c *Client) watch(peek []any) {
-	if c.probing.Swap(true) {
-		return
-	}
-	go func() {
-		defer c.probing.Store(false)
-		defer c.down.Store(false)
-		for {
-			if _, err := c.do(c.open, true, peek...); !errors.Is(err, ErrUnavailable) {
-				return
-			}
-			c.down.Store(true)
-			c.pause(c.open, 100*time.Millisecond) // do notices Close
-		}
-	}()
 }

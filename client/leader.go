@@ -13,6 +13,9 @@ const refreshInterval = time.Second
 // promotionInterval is how often the search for the leader includes a non-voter.
 const promotionInterval = time.Minute
 
+// slowerBy is how much longer a node may take to answer than the current one, for the client to move to it.
+const slowerBy = 200 * time.Millisecond
+
 func (c *Client) followsLeader() bool { return len(c.nodes) > 1 && !c.opts.DisableFollowLeader }
 
 // refresh is called when a node has answered. At most once in refreshInterval, it reads the
@@ -31,25 +34,29 @@ func (c *Client) refresh(node uint32) {
 		defer c.pause(c.open, refreshInterval)
 		ctx, cancel := context.WithTimeout(c.open, c.opts.AttemptTimeout)
 		defer cancel()
+		began := time.Now()
 		view := c.info(ctx, node)
+		prompt := time.Since(began) + slowerBy
 		c.noteIDs(view)
 		if !follow {
 			for earlier := range node {
-				go c.returnTo(earlier, node)
+				go c.returnTo(earlier, node, prompt)
 			}
 			return
 		}
-		if leader, found := c.findLeader(ctx, view); found {
+		began = time.Now()
+		if leader, found := c.findLeader(ctx, view); found && time.Since(began) < prompt {
 			c.current.CompareAndSwap(node, leader)
 		}
 	}()
 }
 
-// returnTo moves the client to an earlier node if that knows of a leader.
-func (c *Client) returnTo(earlier, from uint32) {
+// returnTo moves the client to an earlier node if that knows of a leader, and says so within prompt.
+func (c *Client) returnTo(earlier, from uint32, prompt time.Duration) {
 	ctx, cancel := context.WithTimeout(c.open, c.opts.AttemptTimeout)
 	defer cancel()
-	if c.info(ctx, earlier)["raft_leader_id"] != "" {
+	began := time.Now()
+	if c.info(ctx, earlier)["raft_leader_id"] != "" && time.Since(began) < prompt {
 		c.current.CompareAndSwap(from, earlier)
 	}
 }

@@ -100,12 +100,16 @@ func (l *leaser) decide(ctx context.Context, r *Request) (Decision, error) {
 		if decided {
 			return d, nil
 		}
-		if f == nil || waits == maxFetchWaits || r.Fallback != nil && l.c.down.Load() {
+		if f == nil || waits == maxFetchWaits || l.c.down(r) {
 			return l.single(ctx, r)
 		}
+		began := time.Now()
 		switch err := l.await(ctx, r, f); {
 		case err == nil:
-		case r.Fallback == nil || !errors.Is(err, ErrUnavailable):
+		case !errors.Is(err, ErrUnavailable):
+			return Decision{}, err
+		case r.Fallback == nil:
+			l.c.watch(r, began)
 			return Decision{}, err
 		default:
 			return l.c.fallBack(ctx, r, false, err)

@@ -127,7 +127,7 @@ func TestLeasesDuringAnOutage(t *testing.T) {
 	for _, c := range []*Client{strict, lenient} {
 		admitted(c, q, 100)
 		giveUpSoon(c)
-		c.probing.Store(true) // no probe: its timing would decide which path the calls take
+		c.outage.Store(new(outage)) // no probe: its timing would decide which path the calls take
 	}
 	paid := 100_000 - 200 - must(w.Peek(t.Context(), q)).Remaining
 	w.cluster.Down.Store(true)

@@ -35,7 +35,8 @@ func TestMiddlewareHeaderFromMemory(t *testing.T) {
 	}
 	equal(t, c.LeaseStats().Allowed > 0, true)
 
-	c.down.Store(true)
+	c.outage.Store(new(outage))
+	c.outage.Load().lasted.Store(int64(time.Hour))
 	q := Request{Key: "k", Limit: "1/1h", Fallback: NewLocalLimit(3, time.Minute)}
 	for i := range 3 {
 		equal(t, visit(c, q, MiddlewareOptions{}, served), fmt.Sprintf(`204||"default";r=%d;t=20`, 2-i))

@@ -110,7 +110,7 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 // fails or has no room for a waiter, it asks once without waiting.
 func (c *Client) queue(ctx context.Context, r *Request, m mode, left time.Duration) (d Decision, waited bool, err error) {
 	defer c.waiters.Add(-1)
-	if c.waiters.Add(1) <= maxWaiters && (r.Fallback == nil || !c.down.Load()) && c.pause(ctx, 0) == nil {
+	if c.waiters.Add(1) <= maxWaiters && !c.down(r) && c.pause(ctx, 0) == nil {
 		began := time.Now()
 		d, final, err := c.waitAtNode(ctx, r, m, min(left, longestWait))
 		if final {
@@ -125,7 +125,7 @@ func (c *Client) queue(ctx context.Context, r *Request, m mode, left time.Durati
 }
 
 func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, error) {
-	if r.Fallback != nil && c.down.Load() && c.pause(ctx, 0) == nil {
+	if r.Fallback != nil && c.down(r) && c.pause(ctx, 0) == nil {
 		return c.fallBack(ctx, r, m.peek, ErrUnavailable)
 	}
 	limited, cancel := c.patience(ctx, r)
@@ -137,13 +137,17 @@ func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, erro
 		args = append(args, "IDTTL", millis(ttl))
 	}
 	with := sharing{allowed: m.hold == 0 && r.sendsID(m), policy: r.Policy}
-	reply, err := c.send(limited, m.peek || r.ID != "", args, repeat, cmp.Or(m.doubt, new(false)), with)
+	began := time.Now()
+	reply, err := c.send(limited, r, m.peek || r.ID != "", args, repeat, cmp.Or(m.doubt, new(false)), with)
 	switch {
 	case err == nil:
 		return parseDecision(args[0], reply)
 	case c.refusesOptions(m, err):
 		m.headers, m.newID = false, false
 		return c.decide(ctx, r, m)
+	case r.Fallback == nil && errors.Is(err, ErrUnavailable) && errors.Is(err, context.DeadlineExceeded):
+		c.watch(r, began)
+		return Decision{}, err
 	case r.Fallback == nil || !undecided(err):
 		return Decision{}, err
 	}

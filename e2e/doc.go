@@ -26,6 +26,7 @@
 // Further tags extend a suite:
 //
 //	slow       with e2e: the longest tests, such as the tour of the console and the crash points
+//	           with sdk: the SDKs in outages
 //	bolt       with e2e: the bolt log store
 //	reference  with deploy: envoyproxy/ratelimit with limitd as its Redis
 //	latency    an exceeded latency bound is a failure

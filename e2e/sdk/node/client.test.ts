@@ -58,12 +58,12 @@ test("a fallback waits 200 ms, logs once in 10 s, and stops waiting in a long ou
     assert.equal(decided[0]?.reason, "fallback");
     return clock - began;
   }
-  for (let i = 0; i < 26; i++) assert.ok([200, 201].includes(await duration()));
+  for (let i = 0; i < 15; i++) assert.ok([200, 201].includes(await duration()));
   assert.equal(await duration(), 1);
-  assert.deepEqual([asked, warn.mock.callCount()], [26, 1]);
+  assert.deepEqual([asked, warn.mock.callCount()], [15, 1]);
   clock += 10_000;
   assert.ok((await duration()) >= 200);
-  assert.deepEqual([asked, warn.mock.callCount()], [27, 2]);
+  assert.deepEqual([asked, warn.mock.callCount()], [16, 2]);
 });
 
 test("an answer that is not limitd's never admits", async (t) => {

@@ -18,6 +18,8 @@ export interface Peer {
   healthyAt: number;
   /** The time of the first heartbeat after that, or Infinity. */
   doubtedAt: number;
+  /** Its last failure was an error reply. */
+  responds?: boolean;
 }
 
 /** What an attempt needs from the cluster. */

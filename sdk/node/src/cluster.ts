@@ -16,6 +16,17 @@ const RELOGIN_WAIT_MS = 200;
 /** Covers a node's longest delay of a failed login, and a first connection from a process that is busy starting. */
 const FIRST_CONTACT_MS = 1500;
 
+/** How much longer a node may take to answer than the current one, for the client to move to it. */
+const SLOWER_BY_MS = 200;
+
+/** Shortens a call in a long outage. */
+export interface Haste {
+  /** Whether to give up once each node has been tried. */
+  down(): boolean;
+  /** The only node to try. */
+  only?: Peer;
+}
+
 /** A refusal of the login or of a certificate. */
 export const isRefusal = (error: unknown): boolean => codeOf(error) === "unauthorized" || codeOf(error) === "tls";
 
@@ -45,10 +56,10 @@ export class Cluster implements Surroundings {
   }
 
   /** Tries the nodes in turn for `timeoutMs`, or for `loginMs` while only the verdict on the login is outstanding. */
-  send(message: Question, timeoutMs: number, signal?: AbortSignal, loginMs?: number): Promise<Decision>;
+  send(message: Question, timeoutMs: number, signal?: AbortSignal, loginMs?: number, haste?: Haste): Promise<Decision>;
   send(message: HoldMessage, timeoutMs: number, signal?: AbortSignal): Promise<boolean>;
   send(message: Command, timeoutMs: number, signal?: AbortSignal): Promise<Fields>;
-  async send(message: Message, timeoutMs: number, signal?: AbortSignal, loginMs = timeoutMs): Promise<Answer> {
+  async send(message: Message, timeoutMs: number, signal?: AbortSignal, loginMs = timeoutMs, haste?: Haste): Promise<Answer> {
     let began = now();
     const bounds: Bounds = { timeoutMs, deadline: began + timeoutMs, loginDeadline: began + loginMs, signal };
     if (this.untestedUntil === Infinity) this.untestedUntil = began + FIRST_CONTACT_MS;
@@ -58,15 +69,15 @@ export class Cluster implements Surroundings {
     for (let tries = 1; ; tries++, began = now()) {
       signal?.throwIfAborted();
       if ((question || command) && this.closed) throw closedError();
-      const peer = (command?.listing && this.#peers.find(({ link }) => link === command.listing?.link)) ?? this.#current;
+      const peer = (command?.listing && this.#peers.find(({ link }) => link === command.listing?.link)) ?? haste?.only ?? this.#current;
       const waitMs = question?.waitUntil ? Math.max(0, Math.min(MAX_WAIT_MS, Math.ceil(question.waitUntil - began))) : 0;
       const attempt = new Attempt(this, peer, bounds, began, tries === 1, waitMs);
       let failure: Error;
       try {
         const answer = await peer.link.send(message, attempt);
         this.untestedUntil = -Infinity;
-        if (!this.followLeader) this.#findEarlier(peer);
-        else if (question && peer.link.follows) this.findLeader(peer, 1000);
+        if (!this.followLeader) this.#findEarlier(peer, began);
+        else if (question && peer.link.follows) this.findLeader(peer, 1000, now() - began + SLOWER_BY_MS);
         if (command?.listing) command.listing.link = peer.link;
         return answer;
       } catch (error) {
@@ -87,12 +98,20 @@ export class Cluster implements Surroundings {
       // A node that has refused a certificate may reset the next connection before its reason is read.
       if (failure instanceof LimitdError || codeOf(failures.get(peer)) !== "tls") failures.set(peer, failure);
       this.#throwIfFinal(failure, [...failures.values()]);
+      peer.responds = TEMPORARY.has(codeOf(failure));
+      if (haste?.only) throw this.#giveUp(failure, [], now() - began);
       attempt.extendDeadline();
       this.#leave(peer);
       const rounds = tries / this.#peers.length;
+      if (rounds >= 1 && haste?.down()) throw this.#giveUp(failure, [...failures.values()], timeoutMs);
       if (Number.isInteger(rounds)) await sleep(Math.min(retryPause(rounds - 1), bounds.deadline - now()), signal);
       if (bounds.deadline - now() < 2) throw this.#giveUp(failure, [...failures.values()], timeoutMs); // a timer can fire a millisecond early
     }
+  }
+
+  /** Even without a quorum, such a node may decide a call: under `on_error`, or under a regional policy. */
+  respondingPeer(): Peer | undefined {
+    return this.#peers.find((peer) => peer.responds);
   }
 
   /** Tries one node, and probes no other, so that nothing is left to keep the process alive. */
@@ -125,18 +144,18 @@ export class Cluster implements Surroundings {
   }
 
   /** Any node answers correctly, so no call waits for this. */
-  findLeader(except: Peer, intervalMs: number): void {
+  findLeader(except: Peer, intervalMs: number, withinMs = Infinity): void {
     if (!this.followLeader || now() - this.#searchedAt < intervalMs) return;
     this.#searchedAt = now();
     for (const peer of this.#peers) {
-      if (peer !== except && now() - (peer.link.nonvoterAt ?? -Infinity) >= PROMOTION_MS) void this.#probe(peer, "search");
+      if (peer !== except && now() - (peer.link.nonvoterAt ?? -Infinity) >= PROMOTION_MS) void this.#probe(peer, "search", withinMs);
     }
   }
 
-  #findEarlier(peer: Peer): void {
+  #findEarlier(peer: Peer, askedAt: number): void {
     if (peer === this.#peers[0] || now() - this.#searchedAt < 1000) return;
     this.#searchedAt = now();
-    for (const earlier of this.#peers.slice(0, this.#peers.indexOf(peer))) void this.#probe(earlier, "search");
+    for (const earlier of this.#peers.slice(0, this.#peers.indexOf(peer))) void this.#probe(earlier, "search", now() - askedAt + SLOWER_BY_MS);
   }
 
   heartbeat(peer: Peer, intervalMs: number): void {
@@ -154,14 +173,17 @@ export class Cluster implements Surroundings {
     for (const { link } of this.#peers) link.disconnect();
   }
 
-  async #probe(peer: Peer, kind: "search" | "heartbeat"): Promise<void> {
+  /** Moves the client to the node if that is the better one, and says so within `withinMs`. */
+  async #probe(peer: Peer, kind: "search" | "heartbeat", withinMs = Infinity): Promise<void> {
     if (now() - peer.unanswered[kind] < SLOW_PROBE_MS) return;
-    peer.unanswered[kind] = now();
+    const began = now();
+    peer.unanswered[kind] = began;
     const role = await peer.link.role(kind === "heartbeat" || !this.followLeader).catch(() => "cut off");
     peer.unanswered[kind] = -Infinity;
     if (role === "cut off") return;
     peer.healthyAt = now();
     peer.doubtedAt = Infinity;
+    if (now() - began > withinMs) return;
     if (!this.followLeader) {
       if (kind === "search" && this.#peers.indexOf(peer) < this.#peers.indexOf(this.#current)) this.#current = peer;
     } else if (role === "leader") {

@@ -12,6 +12,10 @@ export interface Address {
   dial: Dial;
 }
 
+/** Bounds the lookup of a name, which takes 5 s for each search domain if a name server is silent. */
+const LOOKUP_MS = 30_000;
+const IP_ADDRESS = /^[\d.]+$|:/;
+
 /** The codes of the HTTP API for error replies. Other prefixes are their own code. */
 const CODES: [RegExp, string][] = [
   [/^(NOAUTH|WRONGPASS)/, "unauthorized"],
@@ -60,6 +64,7 @@ export class Connection {
   #sent: Command[] = [];
   #head = 0;
   #running = 0;
+  #resolving: boolean;
   /** Since when the node owes a reply and has sent nothing. */
   #silentSince = now();
   /** It keeps the process alive while commands run. */
@@ -72,6 +77,13 @@ export class Connection {
     this.#socket = dial(host, port, (bytes) => this.#read(bytes));
     this.#socket.on("error", (error) => this.close(this.state === "ready" ? error : connectError(name, error)));
     this.#socket.on("close", () => this.close());
+    this.#resolving = !IP_ADDRESS.test(host);
+    this.#socket.on("lookup", () => {
+      if (this.state === "closed") return;
+      this.#resolving = false;
+      this.#silentSince = now();
+      this.#arm(Math.min(this.#timerDue, now() + settings.attemptMs));
+    });
     const { login } = settings;
     this.#socket.write(encode(["PING"]) + (login ? encode(["AUTH", login.user, login.password]) : ""));
   }
@@ -185,6 +197,12 @@ export class Connection {
     if (this.#running === 0) unref(this.#timer);
   }
 
+  /** How long the node may be silent before the connection is dropped. */
+  #patienceMs(): number {
+    if (this.state === "connecting" && this.#resolving) return LOOKUP_MS;
+    return this.state === "login" ? LOGIN_MS : this.#settings.attemptMs;
+  }
+
   readonly #watch = (): void => {
     if (this.state === "closed") return;
     const time = now();
@@ -196,7 +214,7 @@ export class Connection {
       waits ||= Boolean(command.attempt?.waitMs);
     }
     if (!this.idle && !waits) {
-      const dropAt = this.#silentSince + (this.state === "login" ? LOGIN_MS : this.#settings.attemptMs);
+      const dropAt = this.#silentSince + this.#patienceMs();
       const owed = this.state !== "ready" || this.#head < this.#sent.length;
       if (owed && dropAt <= time + 1) return this.close(new Error("timed out"));
       if (owed) next = Math.min(next, dropAt);

@@ -24,11 +24,14 @@ export interface Counts {
 
 /** In a long outage, one call in this time still asks the cluster. */
 const TRIAL_MS = 500;
+const LONGEST_FAILOVER_MS = 2500;
 
 /** Gets decisions from the cluster or a fallback, and waits for admission. */
 export class Decider {
   readonly counts: Counts = { allowed: 0, denied: 0, fallbacks: 0, errors: 0 };
-  #outage?: { since: number; triedAt: number; error: UnavailableError };
+  #outage?: { since: number; failedAt: number; triedAt: number; error: UnavailableError };
+  /** When the latest call that was answered began. */
+  #answeredAt = -Infinity;
 
   constructor(readonly cluster: Cluster, readonly settings: Settings) {}
 
@@ -80,11 +83,17 @@ export class Decider {
     options.signal?.throwIfAborted();
     if (cluster.closed) throw closedError();
     if (cluster.refusal) await cluster.checkRefusal();
-    if (fallback === "closed" || !this.#skipsCluster()) {
+    const closed = fallback === "closed";
+    const down = () => this.#down(closed, options);
+    const skips = down() && !this.#beginTrial();
+    const only = skips && closed ? cluster.respondingPeer() : undefined;
+    if (!skips || only) {
+      const timeoutMs = closed ? settings.timeoutMs : Math.min(settings.timeoutMs, settings.fallbackTimeoutMs);
+      const began = now();
       try {
-        const timeoutMs = fallback === "closed" ? settings.timeoutMs : Math.min(settings.timeoutMs, settings.fallbackTimeoutMs);
-        const decision = await cluster.send(question, timeoutMs, options.signal, settings.timeoutMs);
-        this.#outage = undefined;
+        const decision = await cluster.send(question, timeoutMs, options.signal, settings.timeoutMs, { down, only });
+        this.#answeredAt = began;
+        if (!only) this.#outage = undefined;
         return decision;
       } catch (error) {
         if (!(error instanceof UnavailableError) || error.code === "login_pending") {
@@ -92,11 +101,14 @@ export class Decider {
           if (answered || cluster.refusal) this.#outage = undefined;
           throw error;
         }
-        if (error.code !== "oom") this.#noteOutage(error); // a full cluster still decides other calls
+        // A full cluster still decides other calls.
+        if (error.code !== "oom" && !only) this.#noteOutage(error, closed && !options.maxWaitMs ? began : now());
         if (cluster.refusal) throw cluster.refusal.error;
-        if (fallback === "closed") throw error;
+        if (closed) throw error;
         settings.onError(error);
       }
+    } else if (closed) {
+      throw new UnavailableError("unavailable", "the cluster is still down", { cause: this.#outage?.error });
     } else {
       settings.onError(this.#outage?.error);
     }
@@ -106,18 +118,27 @@ export class Decider {
     return fallback.decide(options.fallbackKey ?? question.subject, question.cost, now());
   }
 
-  /** Once calls have failed for the whole timeout, most calls with a fallback stop waiting. */
-  #skipsCluster(): boolean {
-    const outage = this.#outage;
-    if (!outage || outage.triedAt - outage.since < this.settings.timeoutMs) return false;
-    if (now() - outage.triedAt < TRIAL_MS) return true;
-    outage.triedAt = now();
-    return false;
+  /** Whether the outage is too long for a call to wait for its end. `closed` means that it has no fallback. */
+  #down(closed: boolean, options: CallOptions): boolean {
+    if (!this.#outage) return false;
+    const { since, failedAt } = this.#outage;
+    const { timeoutMs } = this.settings;
+    if (now() - failedAt >= timeoutMs + 2 * TRIAL_MS) return false; // it may have ended long ago
+    const lastedMs = failedAt - since + 2; // a call can end that much before its timeout
+    if (!closed) return lastedMs >= Math.min(timeoutMs, LONGEST_FAILOVER_MS);
+    return !options.maxWaitMs && lastedMs >= Math.max(timeoutMs, LONGEST_FAILOVER_MS);
   }
 
-  #noteOutage(error: UnavailableError): void {
+  /** Reports whether it is time for a call to find out if the outage is over. */
+  #beginTrial(): boolean {
+    if (!this.#outage || now() - this.#outage.triedAt < TRIAL_MS) return false;
+    this.#outage.triedAt = now();
+    return true;
+  }
+
+  #noteOutage(error: UnavailableError, began: number): void {
     const last = this.#outage;
-    const since = last && now() - last.triedAt < this.settings.timeoutMs ? last.since : now();
-    this.#outage = { since, triedAt: now(), error };
+    if (last && began - last.failedAt < this.settings.timeoutMs + TRIAL_MS) this.#outage = { ...last, failedAt: now(), error };
+    else this.#outage = { since: Math.max(began, this.#answeredAt), failedAt: now(), triedAt: now(), error };
   }
 }

@@ -10,7 +10,7 @@ import type { TlsOptions } from "./link.js";
 export interface Socket {
   write(text: string): unknown;
   destroy(): unknown;
-  on(event: "error" | "close", listener: (error: unknown) => void): unknown;
+  on(event: "error" | "close" | "lookup", listener: (error: unknown) => void): unknown;
 }
 
 /** Opens a socket that does not keep the process alive. The bytes are valid only during `onData`. */

@@ -36,7 +36,8 @@ class Admission:
         self._cluster, self._ttl = cluster, ttl
         self.call = call if call.id else with_id(call, os.urandom(16).hex())
         self._command = command(self.call, ttl) + (["ID", self.call.id] if self._sends_id else [])
-        self.request = Request(self._command, decides=True)
+        fails_fast = not call.max_wait and not cluster.settings.fallback
+        self.request = Request(self._command, decides=True, fails_fast=fails_fast)
 
     async def decide(self) -> Decision:
         """Ask until the call is admitted or max_wait is used up."""
@@ -76,12 +77,14 @@ class Admission:
         try:
             reply = await self._send(cluster.settings.fallback_timeout if fallback else math.inf)
         except Error as error:
+            if not fallback and isinstance(error, Unavailable) and undecided(error):
+                cluster.watch([*command(call), "PEEK"], self.request.alive_at)
             if not fallback or not undecided(error):
                 raise
             if isinstance(error, Unavailable):  # a full cluster still decides other calls
                 if refusal := cluster.settings.refusal:
                     raise cluster.refusal_of(self.request, refusal) from error
-                cluster.watch([*command(call), "PEEK"])
+                cluster.watch([*command(call), "PEEK"], cluster.io.now())
             cluster.log(error)
             return fallback.decide(call, cluster.io.now())
         return parse_decision(call, bool(self._ttl), reply)

@@ -25,6 +25,9 @@ POLL = 0.05
 PROBE_INTERVAL = 0.2  # how often a node with waiting calls is asked whether it is alive and leads
 LOGIN_INTERVAL = 1  # between logins after a refusal
 FIRST_CONTACT = 1.5  # covers the first connection of a process that is busy starting
+LONGEST_FAILOVER = 2.5
+QUICK_PROBE = 0.5
+SLOWER_BY = 0.2  # how much longer a node may take to answer than the current one, for the client to move to it
 MAX_WAIT = 600  # of one request
 
 
@@ -52,8 +55,18 @@ class Request:
     """The timeouts count from this time, which advances while the command waits at a working node."""
     once: bool = False
     """Whether the command must not be repeated once it may have run."""
+    fails_fast: bool = False
+    """Whether the command is not repeated while the cluster is down."""
     node: Node | None = None
     """The one that was asked last."""
+
+
+@dataclass
+class Outage:
+    """Lasts from a call that got no decision until a probe is answered."""
+
+    since: float
+    failed_at: float
 
 
 class Moved(Exception):
@@ -65,7 +78,7 @@ class Cluster:
 
     def __init__(self, settings: Settings, io: IO, counters: Counters | None = None) -> None:
         self.settings, self.io, self.counters = settings, io, counters or Counters()
-        self.down = False
+        self._outage: Outage | None = None
         self.closing = False  # it still renews and settles holds
         self.old_until = -math.inf  # a node does not know WITHHEADERS and NEWID
         self.refusal: Error | None = None  # until a login succeeds
@@ -105,7 +118,8 @@ class Cluster:
             if self.refusal:
                 self.ensure_open()
                 raise self.refusal_of(request, self.refusal)
-            node = request.node = self._current
+            down = request.fails_fast and self.down
+            node = request.node = self._responding_node(request) if down else self._current
             pool = node.waits if request.wait_until and request.wait_until > self.io.now() else node.calls
             try:
                 reply = await self._try(node, pool, request, timeout)
@@ -114,6 +128,9 @@ class Cluster:
             except Error as error:
                 if not temporary(error):
                     raise
+                node.responds = isinstance(error, ReplyError)
+                if down:
+                    raise Unavailable(f"the cluster is still down; {node.name}: {error}", request.in_doubt) from error
                 tries += 1
                 if pool is node.waits and isinstance(error, ReplyError) and "already waiting" in error.message:
                     await self.sleep(min(backoff(tries), request.wait_until - self.io.now()))
@@ -124,6 +141,22 @@ class Cluster:
                 if request.alive_at >= self._next_run.get("refresh", -math.inf):  # spares most calls the lock
                     self._background("refresh", REFRESH_INTERVAL, self._refresh, node)
                 return reply
+
+    @property
+    def down(self) -> bool:
+        """Whether the outage is too long for a call to wait for its end."""
+        if not (outage := self._outage):
+            return False
+        shorter, longer = sorted((self.settings.timeout, LONGEST_FAILOVER))
+        return outage.failed_at >= outage.since + (shorter if self.settings.fallback else longer)
+
+    def _responding_node(self, request: Request) -> Node:
+        """Even without a quorum, a node may decide a call: under on_error, or under a regional policy."""
+        self.ensure_open(request.decides)
+        for node in self._nodes:
+            if node.responds:
+                return node
+        raise Unavailable("the cluster is still down", request.in_doubt)
 
     def may_be_refused(self) -> bool:
         """Whether it is too early to take silence for an outage."""
@@ -186,9 +219,21 @@ class Cluster:
         finally:
             self.refusal = None
 
-    def watch(self, peek: Command) -> None:
-        """Repeat a peek in the background until it is answered. Once that has timed out too, the cluster is down."""
-        self._background("watch", 0, self._watch, peek)
+    def watch(self, peek: Command, since: float) -> None:
+        """Begin an outage, and repeat a peek in the background until it is answered.
+
+        One probe is quick to leave a silent node, and the other waits for a slow one.
+        """
+        with self._lock:
+            if self._outage:
+                return
+            outage = self._outage = Outage(since, self.io.now())
+        try:
+            for timeout in QUICK_PROBE, math.inf:
+                self.io.spawn(self._probe(outage, peek, timeout))
+        except RuntimeError as error:  # no thread is to be had
+            self._outage = None
+            self.log(error)
 
     def id_ttl(self) -> float:
         """The lifetime of a new automatic ID, or 0 for limits.id_ttl."""
@@ -241,7 +286,8 @@ class Cluster:
                 reply = await connection.receive(patience())
         except ReplyError as error:
             request.in_doubt, node.answers = doubted or error.code == "INDOUBT", True
-            if error.code in ("ERR", "NOPERM", "OOM", "BUSY"):
+            expected = error.code == "CLUSTERDOWN" and request.fails_fast and self.down  # the probes reconnect
+            if expected or error.code in ("ERR", "NOPERM", "OOM", "BUSY"):
                 pool.put(connection)
             else:
                 pool.discard(connection)
@@ -263,6 +309,10 @@ class Cluster:
         with self._lock:
             if self._current is old:
                 self._current = new
+
+    def _move_unless_slower(self, old: Node, new: Node) -> None:
+        if new.round_trip < old.round_trip + SLOWER_BY:
+            self._move(old, new)
 
     def _background(
         self, name: object, pause: float, job: Callable[..., Coroutine[Any, Any, None]], *args: Any
@@ -286,21 +336,23 @@ class Cluster:
             self._next_run[name] = self.io.now() + pause
             self.log(error)
 
-    async def _watch(self, peek: Command) -> None:
+    async def _probe(self, outage: Outage, peek: Command, timeout: float) -> None:
         try:
-            while True:
+            while self._outage is outage:
                 try:
-                    await self.send(peek)
+                    await self.send(peek, timeout)
                     return
                 except Refused:
                     return
                 except Unavailable:
-                    self.down = True
+                    outage.failed_at = self.io.now()
                 except Error:
                     return
-                await self.sleep(0.1)
+                await self._closed.wait(PROBE_INTERVAL)
         finally:
-            self.down = False
+            with self._lock:
+                if self._outage is outage:
+                    self._outage = None
 
     async def _info(self, node: Node) -> Info:
         """The fields of INFO raft and INFO ids, or none if the node does not answer."""
@@ -315,7 +367,8 @@ class Cluster:
             node.in_quorum_at = self.io.now()
         node.nonvoter_at = self.io.now() if info.get("raft_role") == "nonvoter" else -math.inf
         leads = info.get("raft_role") == "leader" and len(self._nodes) > 1 and self.settings.follow_leader
-        node.leads = Leadership(info, MIN_PATIENCE + 2 * (self.io.now() - began)) if leads else None
+        node.round_trip = self.io.now() - began
+        node.leads = Leadership(info, MIN_PATIENCE + 2 * node.round_trip) if leads else None
         return info
 
     async def _refresh(self, node: Node) -> None:
@@ -338,14 +391,14 @@ class Cluster:
 
     async def _return(self, node: Node, earlier: Node) -> None:
         if (await self._info(earlier)).get("raft_leader_id"):
-            self._move(node, earlier)
+            self._move_unless_slower(node, earlier)
 
     async def _follow(self, node: Node, other: Node, view: Info) -> None:
         """Compares IDs, because the addresses that nodes advertise need not be those that the client uses."""
         info = await self._info(other)
         same_cluster = info.get("cluster_id") == view.get("cluster_id")
         if same_cluster and info.get("node_id") == view["raft_leader_id"] and info.get("raft_role") == "leader":
-            self._move(node, other)
+            self._move_unless_slower(node, other)
 
     def _note_ids(self, info: Info) -> None:
         """While the user has half of limits.max_ids, a new ID lasts only as long as retries need it."""

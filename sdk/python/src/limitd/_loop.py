@@ -1,7 +1,10 @@
 """IO for asyncio."""
 
 import asyncio
+import ipaddress
 import math
+import socket
+import ssl
 import time
 from collections.abc import Coroutine
 from contextlib import suppress
@@ -17,6 +20,13 @@ from ._settings import Settings
 def release(waiter: asyncio.Future[None]) -> None:
     if not waiter.done():
         waiter.set_result(None)
+
+
+async def resolve(host: str) -> list[str]:
+    with suppress(ValueError):
+        return [str(ipaddress.ip_address(host))]  # needs no thread
+    found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    return [str(address[0]) for *_, address in found]
 
 
 class LoopEvent:
@@ -136,9 +146,21 @@ class LoopIO:
         task.add_done_callback(self.tasks.discard)
 
     async def connect(self, host: str, port: int) -> LoopConnection:
-        loop = asyncio.get_running_loop()
+        """As in socket.create_connection, the timeout leaves out the lookup: a silent name server takes 5 s."""
         try:
-            async with asyncio.timeout(self._settings.attempt_timeout):
-                return (await loop.create_connection(LoopConnection, host, port, ssl=self._settings.tls))[1]
+            *others, last = await resolve(host)
+            for ip in others:
+                try:
+                    return await self._connect(host, ip, port)
+                except OSError as error:
+                    if isinstance(error, ssl.SSLError):  # the next address must not hide a refusal
+                        raise
+            return await self._connect(host, last, port)
         except (OSError, UnicodeError) as error:
             raise network_error(error) from error
+
+    async def _connect(self, host: str, ip: str, port: int) -> LoopConnection:
+        loop, tls = asyncio.get_running_loop(), self._settings.tls
+        name = host if tls else None
+        async with asyncio.timeout(self._settings.attempt_timeout):
+            return (await loop.create_connection(LoopConnection, ip, port, ssl=tls, server_hostname=name))[1]

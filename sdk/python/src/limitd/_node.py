@@ -56,9 +56,11 @@ class Node:
         self.checks = Pool(io, self.connect, 2, 2)
         self.leads: Leadership | None = None
         self.nonvoter_at = -math.inf  # when it last said that it cannot lead
+        self.round_trip = 0.0  # of its last INFO
         self.replaced = 0  # how often the node was found silent and replaced
         self.in_quorum_at = -math.inf  # when it last named a leader
         self.answers = False  # whether the last try got a reply after the login
+        self.responds = False  # whether its last failure was an error reply
         self.refusal: Error | None = None  # until a login succeeds
         self.unjudged: set[Connection] = set()  # logins that the node has received and not yet answered
 
