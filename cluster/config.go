@@ -53,6 +53,10 @@ type Config struct {
 	// Voters is how many voters the leader keeps, once all voters have the same number. Further
 	// nodes are spares. 0: every node that joins becomes a voter. The default with Discover is 3.
 	Voters int
+	// Zone names the nodes that may fail together with this one. With Voters, the leader spreads the votes over the zones.
+	Zone string
+	// StopTimeout bounds [Node.Retire]. The default is DefaultStopTimeout.
+	StopTimeout time.Duration
 
 	// Join asks a running cluster to take in this node, which waits under raftID. It is
 	// called while the data directory is empty, again and again until it returns nil or an
@@ -102,6 +106,7 @@ func (c Config) withDefaults() Config {
 	for _, d := range []*time.Duration{&c.Heartbeat, &c.Election, &c.Lease} {
 		setDefault(d, time.Second)
 	}
+	setDefault(&c.StopTimeout, DefaultStopTimeout)
 	setDefault(&c.DiskStall, time.Minute)
 	setDefault(&c.FoundingWait, foundingWait)
 	setDefault(&c.SnapshotInterval, 30*time.Second)

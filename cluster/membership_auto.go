@@ -56,6 +56,9 @@ func (ms *membership) askToJoin(addrs []string) error {
 		}
 		ms.peers.notePolled(s) // so that this node can name the members to an operator
 		if s.Leads {
+			if err := ms.checkKeepsVoters(&s); err != nil {
+				return err
+			}
 			c := Change{Op: changeRejoin, ID: ms.replica.raftID, Peer: self.Peer, NonVoter: ms.cfg.NonVoter}
 			return sendChange(port.CallAsGuest, s.RaftID, addrs[i], c, attemptTime)
 		}

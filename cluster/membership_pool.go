@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -72,9 +73,11 @@ func (ms *membership) currentPool(base indexedConfiguration) votes.Pool {
 
 // votersShareSetting reports whether all reachable voters have this node's Config.Voters. Until
 // then the stored number stays, so that it does not change with each leader during a rolling update.
+// To turn the setting off, the spares must agree too, because they have passed as replacements.
 func (ms *membership) votersShareSetting(base indexedConfiguration) bool {
-	for _, s := range voters(base.servers) {
-		if s.ID == ms.replica.serverID() || !ms.healthy(s.ID) {
+	for _, s := range base.servers {
+		counts := s.Suffrage == raft.Voter || (ms.cfg.Voters == 0 && ms.replica.isSpare(s))
+		if !counts || s.ID == ms.replica.serverID() || !ms.healthy(s.ID) {
 			continue
 		}
 		if p, ok := ms.peers.polledMember(s.ID); !ok || p.status.Voters != ms.cfg.Voters {
@@ -82,6 +85,28 @@ func (ms *membership) votersShareSetting(base indexedConfiguration) bool {
 		}
 	}
 	return true
+}
+
+// checkKeepsVoters returns why a node with Config.Discover must not join that leader. It would become a
+// further voter and pass as healthy, and the quorum would go with the nodes that the platform then stops.
+func (ms *membership) checkKeepsVoters(leader *peerStatus) error {
+	keeps := leader.Voters // all that 0.6.0 says
+	if leader.KeepsVoters != nil {
+		keeps = *leader.KeepsVoters
+	}
+	if keeps > 0 || ms.cfg.Discover == nil || ms.cfg.NonVoter {
+		return nil
+	}
+	return fmt.Errorf("the cluster would not move the votes of nodes that stop: restart its members one at a time with --voters %d", ms.cfg.Voters)
+}
+
+// criticalZone returns a zone whose failure would take the quorum with it, or "".
+func (ms *membership) criticalZone() string {
+	var zones []string
+	for _, s := range voters(ms.replica.configuration().Servers) {
+		zones = append(zones, ms.peers.zone(s.ID))
+	}
+	return votes.CriticalZone(zones)
 }
 
 // storePool commits the pool if it has changed. The caller holds ms.changing.
@@ -163,7 +188,7 @@ func (ms *membership) balance(ctx context.Context, base indexedConfiguration) er
 
 // describe returns what the leader knows of a member.
 func (ms *membership) describe(s raft.Server) votes.Member {
-	m := votes.Member{ID: string(s.ID), Voter: s.Suffrage == raft.Voter, Reachable: ms.healthy(s.ID), Preferred: s.ID == ms.promoted}
+	m := votes.Member{ID: string(s.ID), Zone: ms.peers.zone(s.ID), Voter: s.Suffrage == raft.Voter, Reachable: ms.healthy(s.ID), Preferred: s.ID == ms.promoted}
 	if s.ID == ms.replica.serverID() {
 		m.Leader = true
 		m.CaughtUp = true

@@ -195,12 +195,12 @@ func TestStoppingVotersHandOver(t *testing.T) {
 			t.Errorf("the first took %v", took)
 		}
 		eventually(t, "n2 to lead", func() bool { return f.nodes[1].Transfer("n2") == nil })
-		if took := retire(f.nodes[1])(); took < retireTime-shrinkTime || took >= retireTime {
+		if took := retire(f.nodes[1])(); took < DefaultStopTimeout-shrinkTime || took >= DefaultStopTimeout {
 			t.Errorf("the second took %v", took)
 		}
 		awaitOnlyVoters(t, f.nodes[2])
 		awaitOnlyVoters(t, f.nodes[2], f.launch(), f.launch())
-		if took := retire(f.nodes[2:]...)(); took < retireTime || took > retireTime+2*time.Second {
+		if took := retire(f.nodes[2:]...)(); took < DefaultStopTimeout || took > DefaultStopTimeout+2*time.Second {
 			t.Errorf("all three took %v", took)
 		}
 	})
@@ -248,7 +248,7 @@ func TestRestartedNodeHasNotAppliedThePool(t *testing.T) {
 		if took := retire(regional)(); took > time.Second {
 			t.Errorf("the regional node waited for %v", took)
 		}
-		if took := retire(voter)(); took < retireTime {
+		if took := retire(voter)(); took < DefaultStopTimeout {
 			t.Errorf("a voter that the quorum needs stopped after %v", took)
 		}
 	})

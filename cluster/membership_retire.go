@@ -9,23 +9,23 @@ import (
 	"limitd/cluster/internal/votes"
 )
 
-// retireTime leaves room for the rest of a stop within the 30 s that Kubernetes and ECS allow by default.
-const retireTime = 20 * time.Second
+// DefaultStopTimeout leaves room for the rest of a stop within the 30 s that Kubernetes and ECS allow by default.
+const DefaultStopTimeout = 20 * time.Second
 
-// shrinkTime is the end of retireTime, in which the leader may demote voters that no spare replaces.
+// shrinkTime is the end of Config.StopTimeout, in which the leader may demote voters that no spare replaces.
 // It allows for polls that wait for a dead machine, and for a transfer.
 const shrinkTime = 8 * time.Second
 
 // Retire begins an orderly stop. From now on the node is given neither a vote nor, while another
-// voter stays, leadership. If the cluster keeps a number of voters, Retire waits for up to 20 s
+// voter stays, leadership. If the cluster keeps a number of voters, Retire waits for up to Config.StopTimeout
 // while the leader moves the votes of stopping nodes to spares. The node serves meanwhile.
 func (n *Node) Retire() {
 	n.life.retiring.Store(true)
 	if !n.members.inPool() {
 		return
 	}
-	n.log.Info("waiting for the votes of stopping nodes to move to spares", "at_most", retireTime)
-	deadline := time.Now().Add(retireTime)
+	n.log.Info("waiting for the votes of stopping nodes to move to spares", "at_most", n.cfg.StopTimeout)
+	deadline := time.Now().Add(n.cfg.StopTimeout)
 	// The first pause lets a promotion that is under way finish, and other nodes get their signals.
 	for pause := checkEvery; sleep(pause, n.life.stopping); pause = pollEvery {
 		if n.life.isHalted() || n.members.removed.reason() != nil || !n.members.inPool() || n.members.mayStop() {
@@ -34,7 +34,7 @@ func (n *Node) Retire() {
 		// A listed node returns with its disk, so its cluster keeps all voters and waits for it.
 		n.life.overdue.Store(n.cfg.Discover != nil && time.Until(deadline) < shrinkTime)
 		if time.Now().After(deadline) {
-			n.log.Warn("the votes did not move to spares in time; stopping anyway", "waited", retireTime)
+			n.log.Warn("the votes did not move to spares in time; stopping anyway", "waited", n.cfg.StopTimeout, "raise", "--stop-timeout")
 			return
 		}
 	}

@@ -34,6 +34,9 @@ type Status struct {
 	Alone       bool   // with Config.Discover: it has been the only member since it started
 	KeepsVoters int    // how many voters the leader keeps; 0: it does not
 
+	CriticalZone string // a zone whose failure would take the quorum with it, or ""
+	ConfigIndex  uint64 // of the newest membership that it knows
+
 	Source string // ID of the cluster from whose backup this one was restored, or ""
 
 	Lag time.Duration // at most how old the applied state is; negative: unknown
@@ -110,6 +113,8 @@ func (n *Node) Status() Status {
 		s.Waiting, _ = n.members.waitingFor.Load().(string)
 	}
 	s.KeepsVoters = n.replica.pool().Voters
+	config, _ := n.replica.newestConfiguration()
+	s.ConfigIndex, s.CriticalZone = config.index, n.members.criticalZone()
 	if s.Role == "spare" {
 		s.WantsVote = s.Voters < s.KeepsVoters
 	}
@@ -141,7 +146,7 @@ func (n *Node) ownStatus() peerStatus {
 		Resp: n.cfg.self().Resp, Applied: n.replica.fsm.Applied(), Time: n.replica.fsm.Time(), Version: n.cfg.Version,
 		ReadsEntry: n.formats.reads.entry, ReadsStream: n.formats.reads.stream, Level: n.formats.level(), ZoneData: n.cfg.ZoneData,
 		DiskFree: n.health.diskFree.Load(), DiskLow: n.health.diskLow.Load(), Wall: n.clock.Wall(), Endpoints: n.cfg.Endpoints,
-		Peer: n.cfg.self().Peer, Voters: n.cfg.Voters, NonVoter: n.cfg.NonVoter, Stopping: n.life.retiring.Load(),
+		Peer: n.cfg.self().Peer, Zone: n.cfg.Zone, Voters: n.cfg.Voters, NonVoter: n.cfg.NonVoter, Stopping: n.life.retiring.Load(),
 	}
 	s.setLineage(n.replica.lineage())
 	s.Leads = n.Leading()
@@ -153,7 +158,11 @@ func (n *Node) ownStatus() peerStatus {
 	s.Slow, s.SlowLeader = n.slow.isSlow(), n.trips.slowLeader()
 	s.Current = s.Leads || n.lease.inTouch()
 	s.Source, s.Contested = n.history.sourceID(), n.history.contested.Load()
-	s.setConfiguration(n.replica.newestConfiguration())
+	config, committed := n.replica.newestConfiguration()
+	s.setConfiguration(config, committed)
+	if s.Leads {
+		s.KeepsVoters = new(n.members.currentPool(config).Voters)
+	}
 	s.WantsVote = n.wantsVote()
 	s.Overdue = n.life.overdue.Load()
 	s.SawCluster = s.Empty && n.members.sawCluster()
@@ -265,6 +274,7 @@ type NodeInfo struct {
 	Version                string
 	DiskLow                bool // its own disk
 	DataLost               bool // an empty node with its name answers at its peer address
+	Zone                   string
 }
 
 // Nodes lists the nodes of the cluster as this one sees them.
@@ -276,6 +286,7 @@ func (n *Node) Nodes() []NodeInfo {
 		r := &rows[i]
 		if r.RaftID != "" {
 			r.Resp = n.peers.member(raft.ServerID(r.RaftID)).Resp
+			r.Zone = n.peers.zone(raft.ServerID(r.RaftID))
 		}
 		if r.ID == n.cfg.ID {
 			r.ContactMS, r.Applied, r.Version = 0, n.replica.fsm.Applied(), n.cfg.Version

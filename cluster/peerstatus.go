@@ -40,6 +40,9 @@ type peerStatus struct {
 	Overdue    bool   `json:"overdue,omitempty"`     // see votes.Member
 	SawCluster bool   `json:"saw_cluster,omitempty"` // it is empty, and has heard of a cluster
 
+	Zone        string `json:"zone,omitempty"`         // its Config.Zone
+	KeepsVoters *int   `json:"keeps_voters,omitempty"` // from the leader: how many voters it keeps
+
 	Contested bool `json:"contested,omitempty"` // it has had a leader while it heard the rivals that it hears now
 
 	Applied  uint64 `json:"applied"`

@@ -195,6 +195,17 @@ func (pv *peerView) isStopping(id raft.ServerID) bool {
 	return ok && p.status.Stopping
 }
 
+// zone returns a member's Config.Zone, or "" if it has not answered since this node started.
+func (pv *peerView) zone(id raft.ServerID) string {
+	if id == pv.replica.serverID() {
+		return pv.cfg.Zone
+	}
+	if p, ok := pv.polledMember(id); ok {
+		return p.status.Zone
+	}
+	return ""
+}
+
 // isSlow reports whether a member was slow when it last answered.
 func (pv *peerView) isSlow(id raft.ServerID) bool {
 	p, ok := pv.polledMember(id)

@@ -98,7 +98,7 @@ func clusterNodes(c *client, dst []byte, _ [][]byte) []byte {
 	}
 	dst = redcon.AppendArray(dst, len(nodes))
 	for _, n := range nodes {
-		dst = redcon.AppendArray(dst, 2*10)
+		dst = redcon.AppendArray(dst, 2*11)
 		dst = appendPair(dst, "id", n.ID)
 		dst = appendPair(dst, "raft_id", n.RaftID)
 		dst = appendPair(dst, "resp", n.Resp)
@@ -109,13 +109,14 @@ func clusterNodes(c *client, dst []byte, _ [][]byte) []byte {
 		dst = appendPair(dst, "version", n.Version)
 		dst = appendIntPair(dst, "disk_low", int64(oneIf(n.DiskLow)))
 		dst = appendIntPair(dst, "data_lost", int64(oneIf(n.DataLost)))
+		dst = appendPair(dst, "zone", n.Zone)
 	}
 	return dst
 }
 
 func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	st := c.srv.svc.Status()
-	dst = redcon.AppendArray(dst, 2*24)
+	dst = redcon.AppendArray(dst, 2*26)
 	dst = appendPair(dst, "id", st.ID)
 	dst = appendPair(dst, "raft_id", st.RaftID)
 	dst = appendPair(dst, "role", st.Role)
@@ -139,7 +140,9 @@ func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	dst = appendPair(dst, "applicants", st.Applicants)
 	dst = appendPair(dst, "conflicts", st.Conflicts)
 	dst = appendIntPair(dst, "keeps_voters", int64(st.KeepsVoters))
-	return appendPair(dst, "waiting", st.Waiting)
+	dst = appendPair(dst, "waiting", st.Waiting)
+	dst = appendIntPair(dst, "config_index", int64(st.ConfigIndex))
+	return appendPair(dst, "critical_zone", st.CriticalZone)
 }
 
 func rlHash(c *client, dst []byte, _ [][]byte) []byte {

@@ -43,7 +43,9 @@ const waitAdvice = "Run `limitd cluster wait`. If that times out, check the log 
 func diagnose(nodes []surveyed, histories []string) diagnosis {
 	d := diagnosis{histories: histories, quorum: slices.ContainsFunc(nodes, surveyed.ready)} // only a leader with a quorum makes a node ready
 	var running, down, lost, foreign, behind, low []string
-	var voters, runningVoters, downVoters int
+	var downVoters []string
+	var voters, runningVoters int
+	var zone string    // whose failure would take the quorum with it
 	var waiting string // why a node with --discover is in no cluster
 	wanted := 0        // the number of voters that the leader keeps
 	for _, n := range nodes {
@@ -51,6 +53,9 @@ func diagnose(nodes []surveyed, histories []string) diagnosis {
 		if n.own != nil {
 			waiting = cmp.Or(waiting, n.own.status.text("waiting"))
 			wanted = max(wanted, int(n.own.status.number("keeps_voters")))
+		}
+		if n.ready() {
+			zone = cmp.Or(zone, n.own.status.text("critical_zone"))
 		}
 		if role == "none" || absentSpare(n.listed) {
 			continue
@@ -63,7 +68,9 @@ func diagnose(nodes []surveyed, histories []string) diagnosis {
 		switch status {
 		case nodeUnreachable:
 			down = append(down, id)
-			downVoters += vote
+			if vote > 0 {
+				downVoters = append(downVoters, id)
+			}
 		case nodeEmpty:
 			lost = append(lost, id)
 		case nodeForeign:
@@ -104,15 +111,28 @@ func diagnose(nodes []surveyed, histories []string) diagnosis {
 		d.advise(foreign, "The cluster may have been recovered or replaced. Ask %s with --addr before you change anything.")
 	case runningVoters >= needed:
 		d.advise(running, "An election takes a few seconds. If this lasts, check the peer ports and credentials of %s.")
+	case voters == 1 && len(downVoters) == 1:
+		d.advise(downVoters, "Start %s with its data directory. It is the last voter, and may have calls that the other nodes lack. Do not recover another node unless that disk is gone for good.")
 	case wanted > 0:
 		d.advise(running, "Keep %s running, and save the state to another machine now, with `limitd snapshot save --output FILE`.")
 		d.advise(down, "Start %s, or check the network.")
 		d.steps = append(d.steps, "Only if most voters have lost their disks, see `limitd cluster init --help`, or without --discover `limitd recover --help`.")
-	case runningVoters+downVoters >= needed:
+	case runningVoters+len(downVoters) >= needed:
 		d.advise(down, "Start %s, or check the network. If they run on new addresses, list those in --peers or the configuration file of every node. If their data is gone for good, see `limitd recover --help`.")
 	default:
 		d.advise(slices.Concat(running, down), "Too many voters have lost their data. Keep the data of %s: stop the node and run `limitd recover` on its data directory. Recover only one node.")
 	}
+	if zone != "" && histories == nil {
+		d.steps = append(d.steps, zoneAdvice(zone, wanted > 0))
+	}
 	d.advise(low, "Free disk space on %s.")
 	return d
+}
+
+func zoneAdvice(zone string, keepsVoters bool) string {
+	risk := fmt.Sprintf("The cluster would lose its quorum with zone %s. ", zone)
+	if keepsVoters {
+		return risk + "Spread the nodes evenly over three zones. Start the new ones first; the leader then moves the votes."
+	}
+	return risk + "Spread the voters evenly over three zones. Add each new one before you remove an old one."
 }

@@ -55,9 +55,13 @@ a mistaken recovery. With --json, every row has all of these. The exit code is 0
 				return err
 			}
 			d := diagnose(members, histories)
+			zoned := slices.ContainsFunc(members, func(m surveyed) bool { return m.listed.text("zone") != "" })
 			rows := make([]object, len(members))
 			for i, m := range members {
 				rows[i] = m.columns(d.quorum)
+				if zoned {
+					rows[i] = append(rows[i], pair{"zone", m.listed.text("zone")})
+				}
 				if c.json {
 					rows[i] = append(rows[i], pair{"answered", m.own != nil}, pair{"disk_low", m.diskLow()},
 						pair{"quorum", d.quorum}, pair{"next_step", d.nextStep()}, pair{"conflict", strings.Join(histories, "; ")})
@@ -147,27 +151,36 @@ func (m surveyed) hasNamesake(reports []*selfReport, rivals map[string]string) b
 	})
 }
 
-// survey lists the nodes and asks each of them. A node without data knows no members, so
-// the list then comes from the member with the highest term.
+// survey lists the nodes and asks each of them. A node without data knows no members, and one that
+// was stopped may know outdated ones. The list then comes from the member that knows the newest.
 func survey(ctx context.Context, ask askFunc) ([]surveyed, error) {
 	first, err := askSelf(ctx, ask, "")
 	if err != nil {
 		return nil, err
 	}
 	members := askEach(ctx, ask, first, first)
-	if first.row() != nil {
-		return members, nil
-	}
-	var best *selfReport
+	best := first
 	for _, m := range members {
-		if m.own != nil && m.own.row() != nil && (best == nil || m.own.status.number("term") > best.status.number("term")) {
+		if m.own != nil && m.own.knowsMoreThan(best) {
 			best = m.own
 		}
 	}
-	if best == nil {
+	if best == first {
 		return members, nil
 	}
 	return askEach(ctx, ask, best, first), nil
+}
+
+// knowsMoreThan reports whether r has the better list of members.
+func (r *selfReport) knowsMoreThan(other *selfReport) bool {
+	if r.row() == nil || other.row() == nil {
+		return r.row() != nil
+	}
+	a, b := r.status, other.status
+	if b.number("ready") == 1 || a.text("cluster_id") != b.text("cluster_id") || a.number("generation") != b.number("generation") {
+		return false
+	}
+	return cmp.Or(cmp.Compare(a.number("config_index"), b.number("config_index")), cmp.Compare(a.number("term"), b.number("term"))) > 0
 }
 
 // askEach asks the nodes that lister knows, except for lister and first, which have answered.
@@ -256,6 +269,8 @@ func (m surveyed) columns(quorum bool) (row object) {
 	for _, p := range m.listed {
 		switch {
 		case p.name == "disk_low", p.name == "data_lost": // part of the status
+			continue
+		case p.name == "zone": // the last column, if there are zones
 			continue
 		case p.name == "applied" && m.own != nil:
 			p.value = m.own.status.number("applied_index")

@@ -96,3 +96,30 @@ func TestClusterNodesDiagnosis(t *testing.T) {
 		}
 	}
 }
+
+// n1 has stopped first, and n2 after it had left n3 as the only voter.
+func TestDiagnosisNamesTheLastVoter(t *testing.T) {
+	nodes, err := survey(t.Context(), func(ctx context.Context, id, what string) ([]object, error) {
+		rows, err := fakeNodes("leaderless leaderless down")(ctx, id, what)
+		if id == "n2" && what == "STATUS" {
+			rows[0] = append(rows[0], pair{"config_index", int64(9)})
+		} else if id == "n2" {
+			rows[0][3].value, rows[1][3].value = "nonvoter", "nonvoter"
+		}
+		return rows, err
+	})
+	got := diagnose(nodes, nil).String()
+	for _, want := range []string{"0 of 1", "Start n3 with its data", "Do not recover"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("no %q in %s%v", want, got, err)
+		}
+	}
+}
+
+func TestDiagnosisWarnsOfACriticalZone(t *testing.T) {
+	nodes, _ := survey(t.Context(), fakeNodes("ready ready ready"))
+	nodes[1].own.status = append(nodes[1].own.status, pair{"critical_zone", "a"})
+	if got := diagnose(nodes, nil).nextStep(); !strings.Contains(got, "lose its quorum with zone a.") {
+		t.Error(got)
+	}
+}

@@ -61,7 +61,8 @@ after its cluster was recovered or restored without it.
 
 On the first signal, a leader transfers leadership and keeps serving for 2s. The
 node then drains its connections and stops. A second signal stops it immediately.
-With --discover or --voters, it first waits up to 20s for a spare to get its vote.`,
+With --discover or --voters, it first waits up to --stop-timeout for a spare to get
+its vote.`,
 		Example: `  limitd serve
   limitd serve --listen 127.0.0.1:6390 --data-dir /var/lib/limitd
   limitd serve --peers n1.example,n2.example,n3.example --cluster-secret-file secret --requirepass-file password

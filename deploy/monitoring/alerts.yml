@@ -25,6 +25,13 @@ groups:
         annotations:
           summary: The cluster has fewer voters than it should keep, so one more failure can lose data.
           runbook_url: docs/troubleshooting.md#a-node-is-down
+      - alert: LimitdCriticalZone
+        expr: max by (namespace, job) (limitd_raft_critical_zone) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The failure of one zone would take the quorum with it.
+          runbook_url: docs/troubleshooting.md#one-zone-has-too-many-voters
       - alert: LimitdUnavailable
         expr: max by (namespace, job) (limitd_ready or up{job=~".*limitd.*",job!~".*limitd-proxy.*"} * 0) == 0
         for: 1m

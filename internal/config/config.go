@@ -1,7 +1,11 @@
 // Package config reads and validates the TOML file that the nodes of a cluster share.
 package config
 
-import "time"
+import (
+	"time"
+
+	"limitd/cluster"
+)
 
 // Config is everything that a node can be told. It is read from one TOML file
 // that all nodes of a cluster share; every key has a default ([Default])
@@ -40,6 +44,7 @@ type Node struct {
 	HTTP string `toml:"http"` // host:port for HTTP; empty: off
 	GRPC string `toml:"grpc"` // host:port for Envoy; empty: off
 	Data string `toml:"data"` // directory; a relative one starts at the working directory of the process
+	Zone string `toml:"zone"` // see [Peers.Zone]
 
 	Advertise     string `toml:"advertise"`      // host[:port] that clients dial; see [Node.Member]
 	PeerAdvertise string `toml:"peer_advertise"` // host[:port] that the other nodes dial
@@ -114,7 +119,7 @@ func Default() Config {
 	return Config{
 		Cluster: Cluster{Name: "limitd"},
 		Log:     Log{Level: "info", Format: "text"},
-		Process: Process{ShortTimeSlices: true},
+		Process: Process{ShortTimeSlices: true, StopTimeout: Duration(cluster.DefaultStopTimeout)},
 		HTTP:    HTTP{Headers: []string{"draft-10"}, MaxClients: 4096, MaxUpstashBody: 10 << 20},
 		Raft: Raft{
 			Heartbeat: Duration(time.Second),

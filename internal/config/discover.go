@@ -1,14 +1,6 @@
 package config
 
-import (
-	"errors"
-	"fmt"
-	"net"
-	"slices"
-	"sync"
-
-	"limitd/cluster"
-)
+import "limitd/cluster"
 
 // DiscoverNames returns peers.discover as HOST:PORT. The default port is the node's own.
 func (p Peers) DiscoverNames(self Node) (names []string) {
@@ -16,51 +8,6 @@ func (p Peers) DiscoverNames(self Node) (names []string) {
 		names = append(names, withPort(name, self.Member().Peer))
 	}
 	return names
-}
-
-// machineAddresses is read once, so that a new interface does not make a reload fail.
-var machineAddresses = sync.OnceValues(net.InterfaceAddrs)
-
-// advertiseMachine gives a node with peers.discover its peer address, unless a setting in origins has done so.
-func (n *Node) advertiseMachine(origins map[string]string) error {
-	if n.Advertise != "" || n.PeerAdvertise != "" {
-		return nil
-	}
-	if origins["node.peer"] != "" && !IsWildcard(n.Peer) {
-		return nil
-	}
-	if routable(n.RESP) {
-		n.PeerAdvertise = hostOf(n.RESP)
-		return nil
-	}
-	addrs, err := machineAddresses()
-	if err == nil {
-		n.PeerAdvertise, err = onlyAddress(addrs)
-	}
-	if err != nil {
-		return fmt.Errorf("cannot choose the address at which other nodes reach this one: %w; pass --advertise HOST", err)
-	}
-	return nil
-}
-
-// onlyAddress returns the one address that is neither loopback nor link-local. A dual-stack machine uses IPv4.
-func onlyAddress(addrs []net.Addr) (string, error) {
-	var found []net.IP
-	for _, addr := range addrs {
-		if network, ok := addr.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
-			found = append(found, network.IP)
-		}
-	}
-	if slices.ContainsFunc(found, func(ip net.IP) bool { return ip.To4() != nil }) {
-		found = slices.DeleteFunc(found, func(ip net.IP) bool { return ip.To4() == nil })
-	}
-	switch len(found) {
-	case 0:
-		return "", errors.New("the machine has only loopback and link-local addresses")
-	case 1:
-		return found[0].String(), nil
-	}
-	return "", fmt.Errorf("the machine has several, %v", found)
 }
 
 func (c *Config) validateDiscovery(es *KeyErrors) {

@@ -7,19 +7,24 @@ import (
 	"testing"
 )
 
-func TestOnlyAddress(t *testing.T) {
+func TestChooseAddress(t *testing.T) {
+	sources := func() []net.IP {
+		return []net.IP{net.ParseIP("10.0.2.5"), net.ParseIP("10.0.2.5"), net.ParseIP("10.0.3.5")}
+	}
 	for ips, want := range map[string]string{
 		"127.0.0.1 ::1 169.254.172.2 fe80::1 10.0.1.5": "10.0.1.5",
 		"2001:db8::5 10.0.1.5":                         "10.0.1.5",
 		"169.254.172.2 2001:db8::5":                    "2001:db8::5",
 		"10.0.1.5 172.17.0.1":                          "",
+		"172.17.0.1 10.0.2.5":                          "10.0.2.5",
+		"10.0.3.5 10.0.2.5":                            "",
 		"127.0.0.1":                                    "",
 	} {
 		var addrs []net.Addr
 		for ip := range strings.FieldsSeq(ips) {
 			addrs = append(addrs, &net.IPNet{IP: net.ParseIP(ip)})
 		}
-		if got, err := onlyAddress(addrs); got != want || (err != nil) != (want == "") {
+		if got, err := chooseAddress(addrs, sources); got != want || (err != nil) != (want == "") {
 			t.Errorf("%s: %q, %v", ips, got, err)
 		}
 	}
@@ -30,6 +35,7 @@ func TestDiscoverySettings(t *testing.T) {
 		{"voters", "5", "[nodes.test:7390]"},
 		{"discover", "a.test:1,b.test", "[a.test:1 b.test:7390]"},
 		{"discover", "redis://a.test", "is not HOST"},
+		{"stop-timeout", "8s", "from 10s to 1h"},
 		{"voters", "2", "odd number"},
 		{"voters", "-1", "odd number"},
 		{"voters", "9", "odd number"},

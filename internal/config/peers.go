@@ -20,6 +20,7 @@ type Peers struct {
 	Members        []string `toml:"members"`  // [ID=]HOST[:PORT], instead of [[node]]
 	Discover       []string `toml:"discover"` // NAME[:PORT], instead of members
 	Voters         int      `toml:"voters"`   // 0: 3 with discover, and otherwise every node
+	Zones          []string `toml:"zones"`    // ZONE=CIDR, instead of each node's zone
 	SecretFile     string   `toml:"secret_file"`
 	CA             string   `toml:"ca"`
 	Cert           string   `toml:"cert"`
@@ -185,6 +186,7 @@ func (s Source) placeNode(c *Config, self *Node, file Node, listed bool, origins
 
 func (c *Config) validatePeers(es *KeyErrors) {
 	c.validateDiscovery(es)
+	c.validateZones(es)
 	p := c.Peers
 	if _, err := p.parseMembers(); err != nil {
 		es.add("peers.members", "%v", err)

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 )
 
 // TLS secures the listeners for clients. All values are paths of PEM files.
@@ -23,7 +24,8 @@ type Log struct {
 
 // Process holds what the node asks of the operating system.
 type Process struct {
-	ShortTimeSlices bool `toml:"short_time_slices"`
+	ShortTimeSlices bool     `toml:"short_time_slices"`
+	StopTimeout     Duration `toml:"stop_timeout"`
 }
 
 var logFormats = []string{"text", "json"}
@@ -39,6 +41,9 @@ func (c *Config) validateProcess(es *KeyErrors) {
 	}
 	if !slices.Contains(logFormats, c.Log.Format) {
 		es.add("log.format", "%.64q is unknown: use text or json", c.Log.Format)
+	}
+	if d := time.Duration(c.Process.StopTimeout); d < 10*time.Second || d > time.Hour {
+		es.add("process.stop_timeout", "%v is not from 10s to 1h", d)
 	}
 	switch t := c.TLS; {
 	case t.Cert != "" && t.Key == "":

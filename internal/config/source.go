@@ -63,7 +63,7 @@ func (s Source) resolve(c Config, lines map[string]int) (Resolved, error) {
 	file := c.Nodes[self]
 	origins, es := s.override(&c, &c.Nodes[self])
 	if len(c.Peers.Discover) > 0 && !listed {
-		if err := c.Nodes[self].advertiseMachine(origins); err != nil {
+		if err := c.Nodes[self].advertiseMachine(c.Peers, origins); err != nil {
 			es.add(cmp.Or(origins["peers.discover"], "peers.discover"), "%v", err)
 		}
 	}

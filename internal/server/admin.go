@@ -66,6 +66,8 @@ func (a nodeAdmin) Status() admin.Status {
 		Waiting:        s.Waiting,
 		Alone:          s.Alone,
 		KeepsVoters:    s.KeepsVoters,
+		CriticalZone:   s.CriticalZone,
+		ConfigIndex:    s.ConfigIndex,
 		WantsVote:      s.WantsVote,
 		Applicants:     s.Applicants,
 		Conflicts:      s.Conflicts,

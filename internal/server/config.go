@@ -24,6 +24,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		AutoJoin:          len(cfg.Peers.Members) > 0,
 		Discover:          resolver(cfg.Peers.DiscoverNames(self)),
 		Voters:            cfg.Peers.Voters,
+		StopTimeout:       time.Duration(cfg.Process.StopTimeout),
 		NonVoter:          join.NonVoter,
 		DataDir:           self.Data,
 		Insecure:          cfg.Peers.Insecure,
@@ -45,6 +46,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		Busy:              new(cpuMeter).busy,
 		Fatal:             s.fatal,
 	}
+	c.Zone, _ = cfg.Peers.Zone(self) // it has been validated
 	if join.Member != "" {
 		member := client.Client{Addr: join.Member}
 		if !strings.HasPrefix(join.Member, "redis://") {

@@ -24,8 +24,9 @@ type Overview struct {
 	Rates
 	Time          int64                 `json:"time"` // the Unix second at which each history ends
 	Node          string                `json:"node"`
-	Problem       string                `json:"problem"`            // why this node cannot admit calls
-	Conflicts     []string              `json:"conflicts,omitzero"` // Raft IDs of the nodes with another history that this node hears
+	Problem       string                `json:"problem"`                // why this node cannot admit calls
+	Conflicts     []string              `json:"conflicts,omitzero"`     // Raft IDs of the nodes with another history that this node hears
+	CriticalZone  string                `json:"critical_zone,omitzero"` // see admin.Status
 	PolicyVersion int64                 `json:"policy_version"`
 	Nodes         []NodeOverview        `json:"nodes"`
 	Policies      []PolicyOverview      `json:"policies"` // most denials first
@@ -101,6 +102,7 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 	if problem := status.NotReady(); problem != nil {
 		o.Problem = problem.Error()
 	}
+	o.CriticalZone = status.CriticalZone
 	for entry := range strings.FieldsSeq(status.Conflicts) {
 		raftID, _, _ := strings.Cut(entry, "@")
 		o.Conflicts = append(o.Conflicts, raftID)

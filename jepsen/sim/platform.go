@@ -54,7 +54,7 @@ func newPlatform(w *world, voters int) *platform {
 }
 
 // run replaces nodes under faults, for longer than length if no handover has been hit by then.
-// After the faults, it replaces all nodes once more.
+// After the faults, it replaces all nodes once more. Before and after that, any one zone must be able to fail.
 func (pl *platform) run(length time.Duration) {
 	w := pl.w
 	var replacing, faulting sync.WaitGroup
@@ -79,7 +79,11 @@ func (pl *platform) run(length time.Duration) {
 	replacing.Wait()
 	pl.awaitVoters("after the heal")
 	if !w.failed() {
+		pl.rebalance()
+	}
+	if !w.failed() {
 		pl.replaceAllUnguarded()
+		pl.rebalance()
 	}
 }
 

@@ -115,6 +115,7 @@ func (p *process) open() (err error) {
 	c.NoPacing = true
 	if w.platform != nil {
 		c.Members = []cluster.Member{{ID: p.id, Resp: p.m.member.Resp, Peer: p.m.member.Peer}}
+		c.Zone = p.m.zone()
 	}
 	c.Logger = slog.New(slog.NewTextHandler(&w.diary, nil)).With("node", p.name)
 	node, err := cluster.Open(c, nil)

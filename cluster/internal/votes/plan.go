@@ -15,6 +15,7 @@ const (
 // Member is a voter or a spare.
 type Member struct {
 	ID        string
+	Zone      string // "": none, or not known
 	Voter     bool
 	Leader    bool
 	Stopping  bool
@@ -59,11 +60,15 @@ func Next(want int, members []Member) Step {
 				return Step{Demote, m.ID, "it is unreachable, and a spare can replace it"}
 			}
 		}
+		spare := bestSpare(voters, ready)
 		if len(voters) < want {
-			return Step{Promote, ready[0].ID, "there are too few voters"}
+			return Step{Promote, spare.ID, "there are too few voters"}
 		}
 		if stopping {
-			return Step{Promote, ready[0].ID, "a voter is stopping"}
+			return Step{Promote, spare.ID, "a voter is stopping"}
+		}
+		if spreads(voters, spare) {
+			return Step{Promote, spare.ID, "its zone has too few voters"}
 		}
 	}
 
@@ -91,13 +96,14 @@ func Next(want int, members []Member) Step {
 
 // leastNeeded returns the ID of the voter to demote first.
 func leastNeeded(voters []Member) string {
+	crowded := inFullestZones(voters)
 	for _, goesFirst := range []func(Member) bool{
 		func(m Member) bool { return !m.Reachable },
 		func(m Member) bool { return m.Stopping && !m.Leader },
 		func(m Member) bool { return m.Stopping },
 		func(m Member) bool { return !m.CaughtUp },
-		func(m Member) bool { return !m.Preferred && !m.Leader },
-		func(m Member) bool { return !m.Preferred },
+		func(m Member) bool { return slices.Contains(crowded, m) && !m.Preferred && !m.Leader },
+		func(m Member) bool { return slices.Contains(crowded, m) && !m.Preferred },
 	} {
 		if i := slices.IndexFunc(voters, goesFirst); i >= 0 {
 			return voters[i].ID

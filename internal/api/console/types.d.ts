@@ -10,6 +10,7 @@ interface Overview extends Rates {
   node: string;
   problem: string;
   conflicts?: string[];
+  critical_zone?: string;
   policy_version: number;
   nodes: Member[];
   policies: PolicyCounts[];

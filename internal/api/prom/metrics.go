@@ -77,6 +77,7 @@ func (c collector) node(s scrape) {
 	s.gauge("longest_silence_seconds", "Longest silence of a leader that this node then heard again.", st.LongestSilence.Seconds())
 	s.gauge("raft_voters", "Voting members.", float64(st.Voters))
 	s.gauge("raft_missing_voters", "Voters that the cluster lacks of those that --voters asks for.", float64(max(st.KeepsVoters-st.Voters, 0)))
+	s.flag("raft_critical_zone", "1 if the failure of one zone would take the quorum with it.", st.CriticalZone != "")
 	s.gauge("conflicting_nodes", "Running nodes with another history of this cluster, as after a recovery or restore.", float64(strings.Count(st.Conflicts, "@")))
 	s.gauge("raft_commit_index", "The last entry known to be committed.", float64(st.Commit))
 	s.gauge("raft_applied_index", "The last entry applied on this node.", float64(st.Applied))

@@ -47,6 +47,9 @@ type Status struct {
 	Alone       bool   // with --discover: it has been the only member since it started
 	KeepsVoters int    // how many voters the leader keeps; 0: it does not
 
+	CriticalZone string // a zone whose failure would take the quorum with it, or ""
+	ConfigIndex  uint64 // of the newest membership that it knows
+
 	WantsVote  bool   // it joins as a voter, and has no vote yet
 	Applicants string // the nodes that have asked it in the last 10 s to add them as voters, separated by spaces
 	Conflicts  string // nodes with another history that were heard lately, as RAFT_ID@[CLIENT_ADDRESS], separated by spaces
@@ -77,6 +80,7 @@ type NodeInfo struct {
 	Version                string
 	DiskLow                bool // its own disk
 	DataLost               bool // an empty node with its name answers at its peer address
+	Zone                   string
 }
 
 // HashPoint is one pair of RL.HASH: the chain hash over the entries up to Index.

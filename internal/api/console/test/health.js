@@ -40,6 +40,15 @@ export function healthSteps(node) {
       await expectAfter({ good: 5, bad: 15, policy: "lenient", body: withID }, "Failing", "75.0% of recent calls were not decided (answered by on_error)");
     },
 
+    async criticalZone() {
+      const overview = /\/overview/;
+      await page.route(overview, async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), critical_zone: "<b>" } }));
+      await page.goto(node);
+      await see("#banner", "would lose its quorum with zone <b>.");
+      await see("#health", "Degraded");
+      await page.unrouteAll({ behavior: "wait" });
+    },
+
     async refusedCalls() {
       await expectAfter({ good: 5, bad: 15, policy: "deleted", body: plain }, "Failing", "75.0% of recent calls were refused (ERR)");
       await expectAfter({ good: 45, bad: 15, policy: "strict", body: () => ({}) }, "Degraded", "25.0% of recent calls were refused (ERR)");

@@ -47,7 +47,8 @@ export function health(o, calls) {
   }
   const full = o.nodes.filter((n) => n.disk_low).map((n) => n.id).join(", ");
   const { share, sentences } = calls ? failures(calls) : { share: 0, sentences: [] };
-  const detail = [...sentences, full && `Disk space is low on ${full}.`, partial].filter(Boolean).join(" ");
+  const zone = o.critical_zone && `The cluster would lose its quorum with zone ${o.critical_zone}. Run limitd cluster nodes.`;
+  const detail = [...sentences, full && `Disk space is low on ${full}.`, zone, partial].filter(Boolean).join(" ");
   if (share >= failingShare) return ["Failing", "bad", detail];
   if (detail) return ["Degraded", "warn", detail];
   return calls ? ["Healthy", "good", ""] : ["Checking", "", ""];
