@@ -94,6 +94,12 @@ type Config struct {
 
 	Endpoints map[string]string // further addresses of this node for clients, by name
 
+	// Restart is called at most once, when the node needs to be closed and opened again. It must not block.
+	// If it is nil, the node takes no part in [Node.Recover], and does not join again after its removal.
+	Restart func(Restart)
+	// WasReady starts the node with Status.WasReady.
+	WasReady bool
+
 	// Busy reports whether this node's own load may explain its late answers. It then stays the leader. May be nil.
 	Busy func() bool
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -68,7 +69,8 @@ type neighbours struct {
 }
 
 // askNeighbours asks the discovered addresses, and the leader that has invited this node.
-func (ms *membership) askNeighbours() (found neighbours) {
+// No answer from one of the hosts in lost is no failure.
+func (ms *membership) askNeighbours(lost ...string) (found neighbours) {
 	if err := ms.peers.resolve(); err != nil {
 		found.failures = append(found.failures, err.Error())
 	}
@@ -82,7 +84,9 @@ func (ms *membership) askNeighbours() (found neighbours) {
 	for range addrs {
 		a := <-answers
 		if a.err != nil {
-			found.failures = append(found.failures, a.err.Error())
+			if host, _, _ := net.SplitHostPort(a.member.Peer); !slices.Contains(lost, host) && !slices.Contains(lost, a.member.Peer) {
+				found.failures = append(found.failures, a.err.Error())
+			}
 		} else if a.status.RaftID != ms.replica.raftID {
 			found.nodes = append(found.nodes, a.status)
 		}

@@ -29,7 +29,10 @@ var ErrClusterExists = errors.New("a cluster already exists")
 // Init starts a cluster whose voters are the nodes that Config.Discover leads to. Its state is that
 // of backup, or empty if that is nil. Init does not wait for a leader. An error that wraps
 // [ErrNotNow] says which nodes are missing.
-func (n *Node) Init(backup io.ReadSeeker) error {
+func (n *Node) Init(backup io.ReadSeeker) error { return n.InitWithout(nil, backup) }
+
+// InitWithout is Init, but does not wait for the IP addresses in lost, at which the operator knows that no node runs.
+func (n *Node) InitWithout(lost []string, backup io.ReadSeeker) error {
 	ms := n.members
 	ctx, cancel := n.life.timeout(attemptTime)
 	defer cancel()
@@ -41,7 +44,7 @@ func (n *Node) Init(backup io.ReadSeeker) error {
 	if err := ms.checkFounder(); err != nil {
 		return err
 	}
-	nodes, err := ms.firstVoters()
+	nodes, err := ms.firstVoters(lost)
 	if err != nil {
 		return err
 	}
@@ -134,13 +137,13 @@ func errSawCluster(id string) error {
 
 // firstVoters returns this node and the discovered ones, if they are exactly the voters of a new cluster.
 // With more than those, two founders could each find enough of them.
-func (ms *membership) firstVoters() ([]*peerStatus, error) {
-	found := ms.askNeighbours()
+func (ms *membership) firstVoters(lost []string) ([]*peerStatus, error) {
+	found := ms.askNeighbours(lost...)
 	if slices.ContainsFunc(found.nodes, func(s *peerStatus) bool { return !s.Empty }) {
 		return nil, ErrClusterExists
 	}
 	if len(found.failures) > 0 {
-		return nil, notNow("not every node could be asked: %s. The name must list the new nodes, and none that is gone", strings.Join(found.failures, "; "))
+		return nil, notNow("not every node could be asked: %s. If no node runs at an address any more, pass it to --lost", strings.Join(found.failures, "; "))
 	}
 	var nodes []*peerStatus
 	var names []string

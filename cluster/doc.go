@@ -173,6 +173,8 @@
 //
 // # After a recovery or restore
 //
+// [Recover] works on a stopped node. [Node.Recover] has a running one restart for that (recover.go).
+//
 // Former members cannot write to a recovered cluster, because it has a later generation. But they
 // could elect a leader of their own. So a starting node first asks the members' addresses, in a
 // call that names no cluster (history.go).

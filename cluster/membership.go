@@ -19,21 +19,22 @@ import (
 // membership bootstraps or joins a cluster, changes its members, and detects the removal
 // of this node.
 type membership struct {
-	cfg       *Config
-	clock     Clock
-	awake     *clock.Awake
-	log       *slog.Logger
-	disk      *logstore.Disk
-	life      *lifecycle
-	replica   *replica
-	peers     *peerView
-	lead      *leaderState
-	formats   *formatVersions
-	lease     *readLease
-	transfers *transfers
-	proposer  *proposer
-	startRaft func(first *raft.Configuration) error
-	ownStatus func() peerStatus
+	cfg          *Config
+	clock        Clock
+	awake        *clock.Awake
+	log          *slog.Logger
+	disk         *logstore.Disk
+	life         *lifecycle
+	replica      *replica
+	peers        *peerView
+	lead         *leaderState
+	formats      *formatVersions
+	lease        *readLease
+	transfers    *transfers
+	proposer     *proposer
+	startRaft    func(first *raft.Configuration) error
+	rejoinIfAway func() bool
+	ownStatus    func() peerStatus
 
 	joining    joining
 	caller     atomic.Pointer[peer.Hello] // the first node with a cluster that called

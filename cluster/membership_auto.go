@@ -68,10 +68,8 @@ func (ms *membership) askToJoin(addrs []string) error {
 			}
 		}
 	}
-	if ms.cfg.Discover != nil {
-		return errors.New("the cluster has no reachable leader; if a majority has lost its data, keep the survivors running and see `limitd cluster init --help`")
-	}
-	return errors.New("the cluster has no reachable leader; if a majority has lost its data, see `limitd recover`")
+	ms.joining.into.Store(nil) // the invitation of a leader that has gone would keep this node from a recovered cluster
+	return errors.New("the cluster has no reachable leader; if a majority has lost its data, keep the survivors running and see `limitd cluster recover`")
 }
 
 // rejoin makes a changeRejoin on the leader. It removes a member only after finding the empty

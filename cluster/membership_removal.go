@@ -174,6 +174,9 @@ func (ms *membership) judgeMembership(answers []bootAnswer) {
 
 // noteRemoved tells, once, that this node is no member any more.
 func (ms *membership) noteRemoved(how, other string) {
+	if ms.removed.reason() == nil && ms.rejoinIfAway() {
+		return
+	}
 	what := fmt.Sprintf("%s was removed from the cluster (%s)", ms.replica.raftID, how)
 	if other != "" {
 		what += fmt.Sprintf(", and %s replaced it as member %s", other, ms.cfg.ID)

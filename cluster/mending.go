@@ -50,7 +50,7 @@ func (c Config) mending() string {
 	}
 	move := fmt.Sprintf("`mv %s %s`", dir, away)
 	if c.Discover != nil {
-		return fmt.Sprintf("To replace this node: %s and start it as before, or replace its machine. If the cluster has lost its quorum, see `limitd cluster init --help`", move)
+		return fmt.Sprintf("To replace this node: %s and start it as before, or replace its machine. If the cluster has lost its quorum, see `limitd cluster recover`", move)
 	}
 	if len(c.Members) == 1 {
 		return fmt.Sprintf("If this node is the only one: %s, then %s. Otherwise, using the client address of another member: %s", move, restore, c.replaceThrough("ADDRESS", move))

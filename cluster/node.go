@@ -58,6 +58,8 @@ type Node struct {
 	startedBoot int64
 	started     bool
 	wasReady    atomic.Bool
+	restarting  atomic.Bool
+	directing   atomic.Int32 // calls of Recover that are giving their orders
 	closeOnce   sync.Once
 	closeErr    error
 }
@@ -133,7 +135,7 @@ func newNode(cfg Config) *Node {
 	n.members = &membership{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
 		replica: n.replica, peers: n.peers, lead: n.lead, formats: n.formats, lease: n.lease,
-		proposer: n.proposer, transfers: n.transfers, startRaft: n.startRaft, ownStatus: n.ownStatus,
+		proposer: n.proposer, transfers: n.transfers, startRaft: n.startRaft, ownStatus: n.ownStatus, rejoinIfAway: n.rejoinIfAway,
 		changing: make(chan struct{}, 1),
 	}
 	n.history = &history{
@@ -153,6 +155,7 @@ func Open(cfg Config, h Handler) (*Node, error) {
 	}
 	n := newNode(cfg)
 	n.handler = h
+	n.wasReady.Store(cfg.WasReady)
 	if err := n.openStores(); err != nil {
 		n.closeStores()
 		return nil, n.mend(datadir.WrapVersion(err))
@@ -166,6 +169,9 @@ func (n *Node) openStores() (err error) {
 	dir := n.cfg.DataDir
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create data directory: %w", err)
+	}
+	if err := recovery.Discard(dir, formatJoining(intentOf(n.cfg.NonVoter))); err != nil {
+		return err
 	}
 	if _, _, err := logstore.CheckKind(dir, n.cfg.LogStore); err != nil {
 		return err
@@ -231,6 +237,7 @@ func (n *Node) Start() error {
 			peer.KindFound:   n.members.answerFound,
 			peer.KindPing:    n.reach.answerPing,
 			peer.KindNotice:  n.notices.answer,
+			peer.KindRestart: n.answerRestart,
 		},
 	})
 	if err != nil {

@@ -103,8 +103,8 @@ func (n *Node) Status() Status {
 		}
 	}
 	// A node that once ran without Config.Discover has founded a cluster of its own. If it passed as
-	// healthy, the platform would stop the real members in its favour.
-	s.Alone = n.cfg.Discover != nil && n.cfg.Voters > 1 && len(n.replica.configuration().Servers) == 1 && !n.wasReady.Load()
+	// healthy, the platform would stop the real members in its favour. A recovered node is no such mistake.
+	s.Alone = n.cfg.Discover != nil && n.cfg.Voters > 1 && len(n.replica.configuration().Servers) == 1 && !n.wasReady.Load() && s.Generation <= 1
 	if s.Ready && !s.DiskLow && !s.Alone {
 		n.wasReady.Store(true)
 	}
@@ -164,6 +164,7 @@ func (n *Node) ownStatus() peerStatus {
 		s.KeepsVoters = new(n.members.currentPool(config).Voters)
 	}
 	s.WantsVote = n.wantsVote()
+	n.describeStranded(&s)
 	s.Overdue = n.life.overdue.Load()
 	s.SawCluster = s.Empty && n.members.sawCluster()
 	return s

@@ -43,6 +43,10 @@ type peerStatus struct {
 	Zone        string `json:"zone,omitempty"`         // its Config.Zone
 	KeepsVoters *int   `json:"keeps_voters,omitempty"` // from the leader: how many voters it keeps
 
+	Stranded  *time.Duration `json:"stranded,omitempty"`  // for how long it has known no leader, ns; nil from 0.6.0
+	LastTerm  uint64         `json:"last_term,omitempty"` // of its last entry, once it is stranded for recoverAfter
+	LastIndex uint64         `json:"last_index,omitempty"`
+
 	Contested bool `json:"contested,omitempty"` // it has had a leader while it heard the rivals that it hears now
 
 	Applied  uint64 `json:"applied"`

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/tidwall/redcon"
 
@@ -18,9 +19,10 @@ func snapshotWrite(c *client, dst []byte, args [][]byte) []byte {
 	return redcon.AppendOK(dst)
 }
 
-// clusterInit is RL.CLUSTER INIT [BACKUP]. The word is explicit, so that a client whose
+// clusterInit is RL.CLUSTER INIT [BACKUP] [LOST addresses]. BACKUP is explicit, so that a client whose
 // connection was replaced after the upload does not get an empty cluster.
 func clusterInit(c *client, dst []byte, args [][]byte) []byte {
+	args, lost := cutLost(args)
 	var from *service.Upload
 	if len(args) == 3 && wire.Is(args[2], "backup") {
 		from = &c.upload
@@ -28,7 +30,7 @@ func clusterInit(c *client, dst []byte, args [][]byte) []byte {
 		return redcon.AppendError(dst, errSyntax)
 	}
 	c.turn.end() // other pipelines must not wait for the peers and the disk
-	err := c.srv.svc.Init(c.user(), from)
+	err := c.srv.svc.Init(c.user(), lost, from)
 	if errors.Is(err, ErrNotNow) {
 		return redcon.AppendError(dst, "TRYAGAIN "+err.Error())
 	}
@@ -40,4 +42,31 @@ func clusterInit(c *client, dst []byte, args [][]byte) []byte {
 		return redcon.AppendError(dst, refusal(err))
 	}
 	return redcon.AppendInt(dst, 1)
+}
+
+// cutLost removes a final LOST and its list, whose items are separated by commas.
+func cutLost(args [][]byte) (rest [][]byte, lost []string) {
+	if n := len(args) - 2; n >= 2 && wire.Is(args[n], "lost") {
+		return args[:n], strings.Split(string(args[n+1]), ",")
+	}
+	return args, nil
+}
+
+// clusterRecover is RL.CLUSTER RECOVER [LOST ids].
+func clusterRecover(c *client, dst []byte, args [][]byte) []byte {
+	args, lost := cutLost(args)
+	if len(args) > 2 {
+		return redcon.AppendError(dst, errSyntax)
+	}
+	c.turn.end() // other pipelines must not wait for the peers
+	plan, err := c.srv.svc.Recover(c.user(), lost)
+	if err != nil {
+		return redcon.AppendError(dst, refusal(err))
+	}
+	dst = redcon.AppendArray(dst, 2*5)
+	dst = appendPair(dst, "survivor", plan.Survivor)
+	dst = appendIntPair(dst, "generation", int64(plan.Generation))
+	dst = appendPair(dst, "rejoining", strings.Join(plan.Rejoining, ","))
+	dst = appendPair(dst, "lost", strings.Join(plan.Lost, ","))
+	return appendPair(dst, "absent", strings.Join(plan.Absent, ","))
 }

@@ -20,6 +20,7 @@ func newCluster() *cobra.Command {
 		newClusterNodes(&c),
 		newClusterWait(&c),
 		newClusterInit(&c),
+		newClusterRecover(&c),
 		newClusterJoin(&c),
 		newClusterPromote(&c),
 		newClusterDemote(&c),

@@ -116,11 +116,11 @@ func diagnose(nodes []surveyed, histories []string) diagnosis {
 	case wanted > 0:
 		d.advise(running, "Keep %s running, and save the state to another machine now, with `limitd snapshot save --output FILE`.")
 		d.advise(down, "Start %s, or check the network.")
-		d.steps = append(d.steps, "Only if most voters have lost their disks, see `limitd cluster init --help`, or without --discover `limitd recover --help`.")
+		d.steps = append(d.steps, "Only if most voters have lost their disks, run `limitd cluster recover`.")
 	case runningVoters+len(downVoters) >= needed:
-		d.advise(down, "Start %s, or check the network. If they run on new addresses, list those in --peers or the configuration file of every node. If their data is gone for good, see `limitd recover --help`.")
+		d.advise(down, "Start %s, or check the network. If they run on new addresses, list those in --peers or the configuration file of every node. If their data is gone for good, run `limitd cluster recover`.")
 	default:
-		d.advise(slices.Concat(running, down), "Too many voters have lost their data. Keep the data of %s: stop the node and run `limitd recover` on its data directory. Recover only one node.")
+		d.advise(slices.Concat(running, down), "Too many voters have lost their data. Keep the data of %s: start any of them that is stopped, and then run `limitd cluster recover`.")
 	}
 	if zone != "" && histories == nil {
 		d.steps = append(d.steps, zoneAdvice(zone, wanted > 0))

@@ -11,6 +11,7 @@ import (
 
 func newClusterInit(c *remote) *cobra.Command {
 	var from string
+	var lost []string
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "init",
@@ -23,11 +24,10 @@ Run it by hand, once. In a startup script, it would hide the loss of all disks
 behind a new, empty cluster.
 
 With --from, the cluster starts with the state of a backup, and the command fails if
-a cluster exists. This is also the way back when most voters are lost for good:
+a cluster exists. If a node has survived with its data, use "limitd cluster recover".
 
-  1. On another machine, save a survivor's state: limitd snapshot save --output FILE
-  2. Stop all nodes. When the last one has exited, start empty ones.
-  3. limitd cluster init --from FILE`,
+An address of the name that does not answer makes the command wait, because a cluster
+may be running there. If no node does, as in a dead zone, pass the address to --lost.`,
 		Example: `  limitd cluster init --addr limitd.internal
   limitd cluster init --addr limitd.internal --from backup.snapshot`,
 		Args: cobra.NoArgs,
@@ -46,7 +46,7 @@ a cluster exists. This is also the way back when most voters are lost for good:
 				defer file.Close()
 				backup = file
 			}
-			created, err := c.Init(cmd.Context(), timeout, backup, func(reason string) {
+			created, err := c.Init(cmd.Context(), timeout, lost, backup, func(reason string) {
 				fmt.Fprintln(cmd.ErrOrStderr(), "waiting:", reason)
 			})
 			switch out := cmd.OutOrStdout(); {
@@ -62,6 +62,7 @@ a cluster exists. This is also the way back when most voters are lost for good:
 		},
 	}
 	cmd.Flags().StringVar(&from, "from", "", "start from the backup in `FILE`; - is standard input")
+	cmd.Flags().StringSliceVar(&lost, "lost", nil, "IP `ADDRESSES` of the name at which no node runs any more, separated by commas")
 	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "give up after `DURATION`, with exit code 2")
 	return cmd
 }

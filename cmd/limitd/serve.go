@@ -56,7 +56,8 @@ any member, and is promoted to voter once it has caught up. A node that is
 already a member ignores --join.
 
 A node stops when it is removed from its cluster. The exit code is 0 after
-"limitd cluster leave" and 3 otherwise. A node also exits with 3 if it starts
+"limitd cluster leave" and 3 otherwise. With --discover, a node that was removed
+while it was away joins again instead. A node also exits with 3 if it starts
 after its cluster was recovered or restored without it.
 
 On the first signal, a leader transfers leadership and keeps serving for 2s. The

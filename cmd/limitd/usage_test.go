@@ -13,7 +13,7 @@ func TestEveryFlagNamesItsType(t *testing.T) {
 	var walk func(*cobra.Command)
 	walk = func(c *cobra.Command) {
 		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if f.Value.Type() == "string" || f.Value.Type() == "stringArray" {
+			if strings.HasPrefix(f.Value.Type(), "string") {
 				return
 			}
 			args := append(strings.Fields(c.CommandPath())[1:], "--"+f.Name+"=x")

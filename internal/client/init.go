@@ -16,7 +16,7 @@ const (
 
 // Init has a node start a cluster, from backup unless that is nil, and waits until the cluster serves.
 // It returns false if there is a cluster already. Until the timeout, it reports to waiting what is missing.
-func (c Client) Init(ctx context.Context, timeout time.Duration, backup io.Reader, waiting func(reason string)) (created bool, err error) {
+func (c Client) Init(ctx context.Context, timeout time.Duration, lost []string, backup io.Reader, waiting func(reason string)) (created bool, err error) {
 	c.AnyState = true
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -42,7 +42,7 @@ func (c Client) Init(ctx context.Context, timeout time.Duration, backup io.Reade
 			if _, err := s.call(ctx, Timeout, "PING"); err != nil {
 				return err
 			}
-			created, outcome = s.init(ctx, timeout, backup, pause)
+			created, outcome = s.init(ctx, timeout, lost, backup, pause)
 			return nil
 		})
 		if err == nil {
@@ -59,13 +59,16 @@ func (c Client) Init(ctx context.Context, timeout time.Duration, backup io.Reade
 	return created, err
 }
 
-func (s *session) init(ctx context.Context, timeout time.Duration, backup io.Reader, pause func(string) bool) (created bool, err error) {
+func (s *session) init(ctx context.Context, timeout time.Duration, lost []string, backup io.Reader, pause func(string) bool) (created bool, err error) {
 	command := []any{"RL.CLUSTER", "INIT"}
 	if backup != nil {
 		command = append(command, "BACKUP")
 		if err := s.upload(ctx, backup); err != nil {
 			return false, err
 		}
+	}
+	if len(lost) > 0 {
+		command = append(command, "LOST", strings.Join(lost, ","))
 	}
 	reply, err := s.call(ctx, timeout, command...)
 	for errorCode(err) == "TRYAGAIN" {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"limitd/internal/base/resolve"
 )
 
 // lookupTimeout bounds the resolution of peers.discover on a machine with several addresses.
@@ -83,7 +85,7 @@ func sourcesTo(names []string) (sources []net.IP) {
 	defer cancel()
 	var targets []string
 	for _, name := range names {
-		ips, _ := net.DefaultResolver.LookupHost(ctx, hostOf(name))
+		ips, _ := resolve.Lookup(ctx, hostOf(name))
 		targets = append(targets, ips...)
 	}
 	if len(targets) == 0 {

@@ -113,11 +113,11 @@ func (a nodeAdmin) Change(c admin.Change) error {
 
 func (a nodeAdmin) CreateUpload() (*os.File, error) { return a.node.CreateUpload() }
 
-func (a nodeAdmin) Init(backup io.ReadSeeker) error {
+func (a nodeAdmin) Init(lost []string, backup io.ReadSeeker) error {
 	if a.loading() {
 		return notNow{errors.New("the node is starting")}
 	}
-	err := a.node.Init(backup)
+	err := a.node.InitWithout(lost, backup)
 	switch {
 	case errors.Is(err, cluster.ErrClusterExists):
 		return admin.ErrClusterExists
@@ -125,6 +125,19 @@ func (a nodeAdmin) Init(backup io.ReadSeeker) error {
 		return notNow{err}
 	}
 	return err
+}
+
+func (a nodeAdmin) Recover(lost []string) (_ admin.RecoveryPlan, err error) {
+	var plan cluster.RecoveryPlan
+	switch {
+	case a.loading():
+		err = errors.New("the node is starting")
+	case lost == nil:
+		plan, err = a.node.PlanRecovery()
+	default:
+		plan, err = a.node.Recover(lost)
+	}
+	return admin.RecoveryPlan(plan), err
 }
 
 // notNow is an error that wraps cluster.ErrNotNow, as the wire knows it.

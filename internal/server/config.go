@@ -44,6 +44,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		Logger:            s.log,
 		Removed:           func(err error) { s.removed <- removal{err, s.leaving.Load() > 0} },
 		Busy:              new(cpuMeter).busy,
+		Restart:           func(r cluster.Restart) { s.restarts <- r },
 		Fatal:             s.fatal,
 	}
 	c.Zone, _ = cfg.Peers.Zone(self) // it has been validated

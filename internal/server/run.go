@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,8 @@ type Options struct {
 	Reload  func() (config.Resolved, error) // reads the configuration again, on SIGHUP
 
 	FeatureLevel int // see [cluster.Config]
+
+	carried carried
 }
 
 // StopTime is the longest that an orderly stop waits for leadership and clients to move. A voter
@@ -70,7 +73,20 @@ func Run(ctx context.Context, o Options) error {
 	if !awaitOwnNames(ctx, signals, o) {
 		return nil
 	}
-	s, err := openServer(o)
+	for {
+		err := runOnce(ctx, &o, signals, hangups)
+		if _, again := err.(restart); !again {
+			return err
+		}
+		if o.carried.Recover {
+			recoverData(o)
+		}
+	}
+}
+
+// runOnce opens the node and runs it. If the error is a restart, it has prepared o for the next run.
+func runOnce(ctx context.Context, o *Options, signals, hangups <-chan os.Signal) error {
+	s, err := openServer(*o)
 	if errors.Is(err, cluster.ErrVersion) || errors.Is(err, cluster.ErrSuperseded) || errors.Is(err, cluster.ErrRestoredTwice) {
 		return &FatalError{err} // as if it had met that while it ran
 	}
@@ -79,8 +95,13 @@ func Run(ctx context.Context, o Options) error {
 	}
 	done := make(chan struct{})
 	defer close(done)
-	go s.reloadOn(hangups, done, o)
-	return s.await(ctx, signals, s.stop)
+	go s.reloadOn(hangups, done, *o)
+	go s.addMembers(o.carried.Joins)
+	end := s.await(ctx, signals, s.stop)
+	if r, ok := end.(restart); ok {
+		*o, err = s.closeForRestart(*o, r.Restart)
+	}
+	return cmp.Or(err, end)
 }
 
 // await calls stop when it is time, and waits for it. Only a second signal interrupts that, even
@@ -90,6 +111,7 @@ func (s *server) await(ctx context.Context, signals <-chan os.Signal, stop func(
 	begin := sync.OnceFunc(func() { go func() { stopped <- stop() }() })
 	var gone removal
 	signalled, cancelled, removed := false, ctx.Done(), s.removed
+	restarts := s.restarts
 	for {
 		select {
 		case <-cancelled:
@@ -101,6 +123,8 @@ func (s *server) await(ctx context.Context, signals <-chan os.Signal, stop func(
 			s.log.Info("stopping; a second signal stops immediately", "signal", sig.String())
 		case gone = <-removed:
 			s.log.Info("stopping after pending calls finish")
+		case r := <-restarts:
+			return restart{r}
 		case err := <-s.failed:
 			return s.abandon(err)
 		case err := <-stopped:
@@ -109,7 +133,7 @@ func (s *server) await(ctx context.Context, signals <-chan os.Signal, stop func(
 			}
 			return err
 		}
-		cancelled, removed = nil, nil
+		cancelled, removed, restarts = nil, nil, nil
 		begin()
 	}
 }
@@ -118,10 +142,14 @@ func (s *server) await(ctx context.Context, signals <-chan os.Signal, stop func(
 // not to be touched again, not even by an orderly close. A disk that hangs keeps what
 // is left of the process, and its open connections with it, until it answers.
 func (s *server) abandon(why error) error {
+	s.closeFrontEnds()
+	return why
+}
+
+func (s *server) closeFrontEnds() {
 	s.resp.Close()
 	s.http.drain(0)
 	s.grpc.Drain(0)
-	return why
 }
 
 // end is how an orderly stop is told, in the last line.

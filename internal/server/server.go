@@ -50,6 +50,9 @@ type server struct {
 	removed chan removal  // the node is no member any more: it is to stop in order
 	failed  chan error    // a *FatalError, or why the node cannot go on for other reasons
 
+	restarts chan cluster.Restart
+	reloaded atomic.Pointer[config.Config] // by the latest SIGHUP; nil: none
+
 	// After the start, only reloadOn uses these.
 	reloaders    []reloader
 	watch        certWatch
@@ -64,7 +67,7 @@ type removal struct {
 }
 
 func newServer(log *slog.Logger) *server {
-	return &server{log: log, removed: make(chan removal, 1), failed: make(chan error, 2)}
+	return &server{log: log, removed: make(chan removal, 1), failed: make(chan error, 2), restarts: make(chan cluster.Restart, 1)}
 }
 
 // openServer opens the node's data, joins its peers and accepts clients.
@@ -90,6 +93,7 @@ func openServer(o Options) (*server, error) {
 	lab.hurry(&cc)
 	cc.Distance = lab.Distance
 	cc.FeatureLevel = o.FeatureLevel
+	cc.WasReady = o.carried.Recover
 	s.node, err = cluster.Open(cc, nil)
 	if err != nil {
 		return nil, err
@@ -111,6 +115,9 @@ func openServer(o Options) (*server, error) {
 	s.node.SetHandler(s.limiter.Serve)
 	s.svc = s.newService(cfg, s.admin())
 	s.resp = resp.NewFrontEnd(rc, s.svc)
+	if o.carried.closeStandIn != nil {
+		o.carried.closeStandIn()
+	}
 	ln, err := net.Listen("tcp", self.RESP)
 	if err != nil {
 		s.limiter.Close()

@@ -25,6 +25,9 @@ func (s *Service) founder(u *auth.User) (admin.Founder, error) {
 		return nil, err
 	}
 	node, ok := s.admin.(admin.Founder)
+	if !ok && s.Status().Loading {
+		return nil, errors.New("the node is restarting")
+	}
 	if !ok {
 		return nil, errors.New("this server cannot be part of a cluster")
 	}
@@ -56,7 +59,7 @@ func (s *Service) AppendUpload(u *auth.User, up *Upload, part []byte) (err error
 }
 
 // Init starts a cluster from an upload, or an empty one if from is nil.
-func (s *Service) Init(u *auth.User, from *Upload) (err error) {
+func (s *Service) Init(u *auth.User, lost []string, from *Upload) (err error) {
 	defer func() {
 		if !errors.Is(err, admin.ErrNotNow) { // the command polls while nodes are missing
 			s.Audit(u, "cluster init", err, "from_backup", from != nil)
@@ -73,5 +76,17 @@ func (s *Service) Init(u *auth.User, from *Upload) (err error) {
 		}
 		backup = from.file
 	}
-	return node.Init(backup)
+	return node.Init(lost, backup)
+}
+
+// Recover begins the recovery of a cluster that has lost these voters. If lost is nil, it only returns the plan.
+func (s *Service) Recover(u *auth.User, lost []string) (plan admin.RecoveryPlan, _ error) {
+	node, err := s.founder(u)
+	if err == nil {
+		plan, err = node.Recover(lost)
+	}
+	if lost != nil {
+		s.Audit(u, "cluster recover", err, "survivor", plan.Survivor, "lost", plan.Lost)
+	}
+	return plan, err
 }

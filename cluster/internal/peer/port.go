@@ -31,6 +31,7 @@ const (
 	KindPing    uint8 = 6 // a sign of life
 	KindNotice  uint8 = 7 // a planned stop or hand-over
 	KindFound   uint8 = 8 // a node asks an empty one to start a cluster with it
+	KindRestart uint8 = 9 // a node is to recover the cluster, or to discard its data
 )
 
 const (

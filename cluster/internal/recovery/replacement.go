@@ -30,8 +30,8 @@ const (
 var replaced = []string{datadir.IdentityFile, datadir.SourceFile, snapshotName, logstore.KindFile, logstore.WalName, logstore.BoltName}
 
 // outdated are files that the new node does not need: how the old one came into its
-// cluster.
-var outdated = []string{datadir.JoiningFile}
+// cluster, or was to leave it.
+var outdated = []string{datadir.JoiningFile, discardFile}
 
 // The commands that replace files.
 const (

@@ -95,10 +95,21 @@ const MaxAdvance = 50 * 365 * 24 * time.Hour // limits work until 2116
 // ErrNoManualClock refuses to move a real clock.
 var ErrNoManualClock = errors.New("only the clock of `limitd dev --clock manual` can be advanced")
 
-// Founder is an [Admin] that can start a cluster.
+// Founder is an [Admin] that can start or recover a cluster.
 type Founder interface {
 	CreateUpload() (*os.File, error) // for a backup; it disappears when it is closed
-	Init(backup io.ReadSeeker) error // nil: an empty cluster; the error may be ErrNotNow or ErrClusterExists
+	// Init starts an empty cluster if backup is nil. It does not wait for the addresses in lost. The error
+	// may be ErrNotNow or ErrClusterExists.
+	Init(lost []string, backup io.ReadSeeker) error
+	// Recover only makes the plan if lost is nil.
+	Recover(lost []string) (RecoveryPlan, error)
+}
+
+// RecoveryPlan is cluster.RecoveryPlan.
+type RecoveryPlan struct {
+	Survivor                string
+	Generation              uint64
+	Rejoining, Lost, Absent []string
 }
 
 // ErrClusterExists is why [Founder.Init] changes nothing.

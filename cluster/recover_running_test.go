@@ -1,0 +1,162 @@
+package cluster
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"limitd/cluster/internal/datadir"
+)
+
+// owners holds the requests of the nodes that can restart.
+type owners map[*testNode]chan Restart
+
+func (f fleet) letRestart() owners {
+	o := owners{}
+	for _, tn := range f.nodes {
+		asked := make(chan Restart, 1)
+		o[tn] = asked
+		f.restart(tn, func(c *Config) { c.Restart = func(r Restart) { asked <- r } })
+		tn.awaitRole("follower", "leader", "spare")
+	}
+	return o
+}
+
+// obey waits for a node's request, and does what a server would.
+func (o owners) obey(t *testing.T, tn *testNode) {
+	t.Helper()
+	eventually(t, tn.cfg.ID+" to ask for its restart", func() bool { return len(o[tn]) > 0 })
+	tn.Close()
+	if r := <-o[tn]; r.Recover {
+		if _, err := Recover(tn.cfg.DataDir, tn.cfg.self()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	tn.cluster.start(tn)
+}
+
+func TestRunningSurvivorsRecoverFromTheNewestLog(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t)
+		behind, spare := f.nodes[0], f.launchSpare()
+		owners := f.letRestart()
+		refuses := func(tn *testNode, reason string, lost ...string) {
+			t.Helper()
+			if _, err := tn.Recover(lost); err == nil || !strings.Contains(err.Error(), reason) {
+				t.Fatalf("with %v lost: %v, want %q", lost, err, reason)
+			}
+		}
+		refuses(spare, "has a leader", "n2", "n3")
+		behind.Close()
+		put(t, f.leader(behind), "late")
+		eventually(t, "the spare to have the entry", func() bool { return has(spare, "late") })
+		f.nodes[1].Close()
+		f.nodes[2].Close()
+		f.start(behind)
+		waiting := f.launch()
+		waiting.members.joining.into.Store(new(spare.replica.lineage())) // as if the last leader had still invited it
+		time.Sleep(recoverAfter - 5*time.Second)
+		refuses(waiting, "try again in", "n2", "n3")
+		time.Sleep(10 * time.Second)
+		refuses(waiting, "n3 does not answer", "n2")
+		refuses(waiting, `"n1" is not a missing member`, "n1", "n2", "n3")
+
+		plan, err := waiting.Recover([]string{"n3", "n2"})
+		if err != nil || plan.Survivor != spare.cfg.ID || !slices.Equal(plan.Rejoining, []string{"n1"}) {
+			t.Fatalf("%+v, %v", plan, err)
+		}
+		refuses(behind, "already restarting", "n2", "n3")
+
+		// The other survivor crashes while it moves its files, before the recovered one serves.
+		behind.Close()
+		if err := os.Remove(filepath.Join(behind.cfg.DataDir, datadir.IdentityFile)); err != nil {
+			t.Fatal(err)
+		}
+		f.start(behind)
+		if s := behind.ownStatus(); !s.Empty || !s.SawCluster {
+			t.Fatalf("it has kept the old generation, or could start a cluster: %+v", s)
+		}
+		owners.obey(t, spare)
+		awaitOnlyVoters(t, spare, behind, waiting)
+		if !has(behind, "late") || behind.Status().Generation != 2 {
+			t.Errorf("after the recovery: %+v", behind.Status())
+		}
+	})
+}
+
+func TestRecoveryPlans(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(a, b *peerStatus)
+		want   string
+	}{
+		"equal logs":         {func(_, _ *peerStatus) {}, "survivor a"},
+		"a longer log":       {func(_, b *peerStatus) { b.LastIndex++ }, "survivor b"},
+		"a later term":       {func(a, b *peerStatus) { a.LastIndex++; b.LastTerm++ }, "survivor b"},
+		"a regional node":    {func(a, _ *peerStatus) { a.NonVoter = true }, "survivor b"},
+		"an older release":   {func(_, b *peerStatus) { b.Stranded = nil }, "only while it is stopped"},
+		"a stopping node":    {func(a, _ *peerStatus) { a.Stopping = true }, "a is stopping"},
+		"a second recovery":  {func(_, b *peerStatus) { b.Generation++ }, "different histories"},
+		"a running majority": {func(a, _ *peerStatus) { a.Servers = a.Servers[:3] }, "no recovery is needed"},
+		"no data":            {func(a, b *peerStatus) { a.Empty, b.Empty = true, true }, "restore a backup"},
+	} {
+		a := peerStatus{RaftID: "a-00000001", ClusterID: "c", Stranded: new(time.Minute)}
+		for _, id := range "abcde" {
+			a.Servers = append(a.Servers, peerServer{RaftID: string(id) + "-00000001", Voter: true})
+		}
+		b := a
+		b.RaftID = "b-00000001"
+		tc.change(&a, &b)
+		plan, err := planRecovery([]*peerStatus{&b, &a})
+		got := "survivor " + plan.Survivor
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, tc.want) {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}
+
+func TestSpareJoinsAgainOnlyIfItWasAwayAtItsRemoval(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t)
+		spare := f.launchSpare()
+		owners := f.letRestart()
+		remove := Change{Op: ChangeRemove, ID: spare.cfg.ID}
+		for range 2 {
+			spare.Close()
+			f.change(f.leader(spare), remove)
+			f.start(spare)
+			owners.obey(t, spare)
+			spare.awaitRole("spare")
+		}
+		f.change(f.leader(), remove)
+		eventually(t, "its end", func() bool { return spare.members.removed.reason() != nil })
+	})
+}
+
+func TestInitSkipsOnlyTheAddressesThatAreNamedLost(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		f, dead := newFleet(t, 2), []string{freeAddr(), freeAddr()}
+		founder := f.launch(func(c *Config) {
+			c.Discover = func(ctx context.Context) ([]string, error) {
+				addrs, err := f.resolve(ctx)
+				return append(addrs, dead...), err
+			}
+		})
+		if err := founder.InitWithout(dead[:1], nil); err == nil || !strings.Contains(err.Error(), dead[1]) {
+			t.Fatalf("with one dead address unnamed: %v", err)
+		}
+		if err := founder.InitWithout(dead, nil); err != nil {
+			t.Fatal(err)
+		}
+		put(t, f.leader(), "k")
+	})
+}

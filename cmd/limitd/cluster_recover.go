@@ -1,0 +1,131 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+func newClusterRecover(c *remote) *cobra.Command {
+	var lost []string
+	var yes bool
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "recover",
+		Short: "Recover from a lost quorum, on a survivor that keeps running",
+		Long: `Recover a cluster that has lost most of its voters for good. The running member with
+the newest data becomes the only voter. The others move their data aside and join it,
+as do the nodes that wait with --discover or --peers.
+
+Without --yes, the command changes nothing. It names the voters that you must destroy
+first, and prints the command to run afterwards. Voters that are only cut off would go
+on as a second cluster.
+
+It refuses if any node has known a leader within 30s. For a survivor that cannot run,
+see "limitd recover --help".`,
+		Example: `  limitd cluster recover --addr limitd.internal
+  limitd cluster recover --addr limitd.internal --lost n1,n2 --yes`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if timeout <= 0 {
+				return fmt.Errorf("--timeout %v: must be positive", timeout)
+			}
+			if yes && len(lost) == 0 {
+				return errors.New("--yes needs --lost: run the command without --yes to see the missing voters")
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			command := []any{"RL.CLUSTER", "RECOVER"}
+			if yes {
+				command = append(command, "LOST", strings.Join(lost, ","))
+			}
+			c.AnyState = true
+			reply, err := c.Call(ctx, timeout, command...)
+			if err != nil {
+				return err
+			}
+			var plan object
+			plan, err = pairs(reply)
+			if err == nil && yes {
+				err = c.awaitRecovery(ctx, plan)
+			}
+			switch out := cmd.OutOrStdout(); {
+			case err != nil:
+			case c.json:
+				err = printJSON(out, append(plan, pair{"recovered", yes}))
+			case yes:
+				_, err = fmt.Fprintf(out, "the cluster serves again, with the data of %s; `limitd cluster nodes` shows the nodes that join it\n", plan.text("survivor"))
+			default:
+				explainRecovery(out, plan, cmd.Flags())
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringSliceVar(&lost, "lost", nil, "`IDS` of the missing voters, which you have destroyed, separated by commas")
+	cmd.Flags().BoolVar(&yes, "yes", false, "recover, instead of only explaining")
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "stop waiting after `DURATION`, with exit code 2")
+	return cmd
+}
+
+// awaitRecovery waits until some node serves the new generation.
+func (c *remote) awaitRecovery(ctx context.Context, plan object) error {
+	c.AnyState = false // prefer a node that has a leader
+	for {
+		status, err := c.rows(ctx, memberTimeout, "", "STATUS")
+		if err == nil && status[0].number("generation") == plan.number("generation") && status[0].number("ready") == 1 {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("the recovery has begun, but no node at --addr serves yet: keep %s running, and read its log", plan.text("survivor"))
+		case <-time.After(250 * time.Millisecond):
+		}
+	}
+}
+
+func explainRecovery(out io.Writer, plan object, flags *pflag.FlagSet) {
+	fmt.Fprintf(out, "%s has the newest data, and would become the only voter.\nCalls that only the missing nodes have would be forgotten.\n", plan.text("survivor"))
+	if ids := plan.text("rejoining"); ids != "" {
+		fmt.Fprintf(out, "These nodes would move their data aside and join it: %s\n", ids)
+	}
+	fmt.Fprintf(out, "\nMissing voters: %s\n", plan.text("lost"))
+	if ids := plan.text("absent"); ids != "" {
+		fmt.Fprintf(out, "Other missing members: %s\n", ids)
+	}
+	fmt.Fprintf(out, `
+Nothing was changed. If the voters can return with their disks, start them instead.
+Otherwise destroy all missing nodes. If they are only cut off, they would go on as a
+second cluster, and both would admit the full limits. Then run:
+
+  limitd cluster recover%s --lost %s --yes
+`, connectionFlags(flags), plan.text("lost"))
+}
+
+var (
+	plainWord   = regexp.MustCompile(`^[\w./:,@=-]+$`)
+	urlPassword = regexp.MustCompile(`(://[^:/@,]*:)[^/]*@`)
+)
+
+// connectionFlags repeats the given flags for a shell, with the word PASSWORD in place of one.
+func connectionFlags(flags *pflag.FlagSet) (text string) {
+	flags.Visit(func(f *pflag.Flag) {
+		value := urlPassword.ReplaceAllString(f.Value.String(), "${1}PASSWORD@")
+		switch {
+		case f.Name == "lost", f.Name == "yes":
+			return
+		case f.Name == "password":
+			value = "PASSWORD"
+		case !plainWord.MatchString(value):
+			value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
+		}
+		text += " --" + f.Name + "=" + value
+	})
+	return text
+}
