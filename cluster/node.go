@@ -113,11 +113,11 @@ func newNode(cfg Config) *Node {
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, life: n.life, replica: n.replica,
 		peers: n.peers, lead: n.lead, lease: n.lease, proposer: n.proposer, notices: n.notices,
 	}
-	n.outage = &outage{cfg: &n.cfg, clock: n.clock, awake: n.awake, peers: n.peers, lead: n.lead, lease: n.lease, failover: n.failover}
+	n.outage = &outage{cfg: &n.cfg, clock: n.clock, awake: n.awake, peers: n.peers, lead: n.lead, lease: n.lease, failover: n.failover, detector: n.detector}
 	n.trips = &roundTrips{cfg: &n.cfg, clock: n.clock, life: n.life, replica: n.replica, peers: n.peers, detector: n.detector}
 	n.reach = &reachability{
 		clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		lead: n.lead, transfers: n.transfers, trips: n.trips, pollNow: n.detector.pollNow,
+		lead: n.lead, transfers: n.transfers, trips: n.trips, detector: n.detector,
 	}
 	n.slow = &slowLeader{
 		cfg: &n.cfg, clock: n.clock, log: n.log, disk: n.disk, life: n.life, replica: n.replica,

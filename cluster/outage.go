@@ -19,6 +19,7 @@ type outage struct {
 	lead     *leaderState
 	lease    *readLease
 	failover *failover
+	detector *detector
 
 	began      atomic.Pointer[int64] // nil: the latest check has found a leader
 	unanswered atomic.Int32          // polls of the leader, in a row
@@ -34,6 +35,10 @@ func (n *Node) Leaderless() time.Duration {
 }
 
 func (o *outage) check() {
+	// When Raft's requests stop, only a poll tells whether the leader still decides.
+	if quiet := time.Duration(o.clock.Boot()-o.lease.arrivals.heard.Load()) - o.cfg.Heartbeat; quiet > 0 && quiet < 3*clock.StepEvery {
+		o.detector.askForPoll()
+	}
 	if o.hasLeader() {
 		o.began.Store(nil)
 	} else if o.began.Load() == nil {

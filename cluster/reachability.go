@@ -24,7 +24,7 @@ type reachability struct {
 	lead      *leaderState
 	transfers *transfers
 	trips     *roundTrips
-	pollNow   chan<- struct{}
+	detector  *detector
 
 	unpinged atomic.Int64             // ping intervals since a ping arrived
 	failed   atomic.Pointer[[]string] // Raft IDs that the latest poll could not dial
@@ -41,12 +41,8 @@ func (re *reachability) answerPing(payload []byte, timeout time.Duration, reply 
 // so either. When their pings stop, it therefore polls them more often for a while.
 func (re *reachability) expectPing() {
 	missing := re.unpinged.Add(1)
-	if missing < lostPings || missing > 3*lostPings || !re.lead.leading() {
-		return
-	}
-	select {
-	case re.pollNow <- struct{}{}:
-	default:
+	if missing >= lostPings && missing <= 3*lostPings && re.lead.leading() {
+		re.detector.askForPoll()
 	}
 }
 

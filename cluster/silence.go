@@ -122,10 +122,7 @@ func (d *detector) follow(now int64) {
 	// A node that has just started must not be blind to silence until its first regular poll.
 	if _, polled := d.peers.polledMember(id); id != "" && !polled && r.State() == raft.Follower && d.polledIn != term {
 		d.polledIn = term
-		select {
-		case d.pollNow <- struct{}{}:
-		default:
-		}
+		d.askForPoll()
 	}
 	watch := id != "" && r.State() == raft.Follower && d.enabled(id)
 	if l := d.leader; l != nil && (!watch || l.id != id || l.term != term) {
@@ -208,3 +205,10 @@ func (d *detector) ping(l *watchedLeader) {
 }
 
 func (d *detector) pingTimeout() time.Duration { return max(d.cfg.Heartbeat, d.backoff.timeout()) }
+
+func (d *detector) askForPoll() {
+	select {
+	case d.pollNow <- struct{}{}:
+	default:
+	}
+}

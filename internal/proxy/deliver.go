@@ -16,6 +16,9 @@ const (
 	// is twice the time for which a node of 0.6.0 still waits for one.
 	lastAttempts = 400 * time.Millisecond
 
+	// shortestAttempt leaves a node time to answer, because a missed answer costs the connection.
+	shortestAttempt = 60 * time.Millisecond
+
 	retryPause    = 5 * time.Millisecond
 	retryPauseMax = 50 * time.Millisecond
 
@@ -226,6 +229,7 @@ func (s *session) attempt(d *delivery, v *view, to peer, last bool) error {
 	deadline := d.deadline
 	if !last {
 		deadline = s.beforeLastAttempts(deadline)
+		deadline = deadline.Add(max(0, shortestAttempt-time.Until(deadline)))
 	}
 	if to.older {
 		return s.tie(to, deadline)
