@@ -11,7 +11,7 @@ import (
 const (
 	// These two apply to a silence timeout up to 300 ms, and grow in proportion to a longer one.
 	pingEvery = 100 * time.Millisecond
-	slowTrip  = 40 * time.Millisecond // below the 100 ms for which a CPU quota can stop a process
+	slowTrip  = 20 * time.Millisecond // a call is delayed several times on its way, and a ping only once
 
 	pingsPerPeriod = 10
 	periods        = 5

@@ -60,13 +60,13 @@ func (sl *slowLeader) check() {
 			return
 		}
 	}
+	if sl.cfg.Busy != nil && sl.cfg.Busy() {
+		return // the load would follow the leadership
+	}
 	waiting := sl.majority(func(s *peerStatus) bool { return s.SlowLeader == sl.replica.raftID })
 	to := sl.successor(waiting)
 	if to == nil || sl.peers.isSlow(to.ID) {
 		return
-	}
-	if sl.cfg.Busy != nil && sl.cfg.Busy() {
-		return // the load would follow the leadership
 	}
 	sl.log.Warn("this node answers its followers late; transferring leadership; check its CPU and network", "to", name(*to))
 	sl.lateUntil.Store(sl.clock.Boot() + int64(slowMemory))
