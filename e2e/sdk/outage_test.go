@@ -225,7 +225,11 @@ func (o outage) judge(t *testing.T, a *application, began, ended, returned time.
 // The system's resolver asks the second name server after 5 s, which is longer than an attempt.
 func testSilentNameServer(t *testing.T, drivers map[string][]string) {
 	l := netns.NewLAN(t)
-	l.Names.Store("limitd.test", "127.0.0.1")
+	var addrs []string
+	for _, name := range []string{"a.test", "b.test", "c.test"} {
+		l.Names.Store(name, "127.0.0.1")
+		addrs = append(addrs, name+":6380")
+	}
 	l.Hub.Shell("ip neigh add 10.77.0.250 lladdr 02:00:00:00:00:fa dev br0")
 	l.Hub.WriteFile("resolv.conf", "nameserver 10.77.0.250\nnameserver 10.77.0.1\n")
 	l.Hub.Start(nil, framework.Binary, "serve", "--listen", "127.0.0.1:6380").AwaitLog("msg=serving")
@@ -237,7 +241,7 @@ func testSilentNameServer(t *testing.T, drivers map[string][]string) {
 		}
 		port := fmt.Sprint(3000 + i)
 		l.Hub.Start([]string{"PORT=" + port}, drivers[name]...)
-		a := &application{name: name, url: "http://limitd.test:" + port, fallback: "open", http: client, addrs: []string{"limitd.test:6380"}}
+		a := &application{name: name, url: "http://a.test:" + port, fallback: "open", http: client, addrs: addrs}
 		running.Go(func() {
 			began := time.Now()
 			limits := func() bool {
