@@ -40,8 +40,11 @@ func (re *reachability) answerPing(payload []byte, timeout time.Duration, reply 
 // expectPing is called once in each ping interval. Followers that cannot reach the leader cannot tell it
 // so either. When their pings stop, it therefore polls them more often for a while.
 func (re *reachability) expectPing() {
-	missing := re.unpinged.Add(1)
-	if missing >= lostPings && missing <= 3*lostPings && re.lead.leading() {
+	const giveUp = 3 * lostPings
+	if !re.lead.leading() {
+		re.unpinged.Store(giveUp) // the followers of a new leader may need a regular poll to find its address
+	}
+	if missing := re.unpinged.Add(1); missing >= lostPings && missing <= giveUp {
 		re.detector.askForPoll()
 	}
 }

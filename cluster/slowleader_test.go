@@ -185,3 +185,19 @@ func TestLeaderWhosePortDropsPacketsHandsOverAndItsCallsEnd(t *testing.T) {
 		c.wantElections(1)
 	})
 }
+
+func TestNewLeaderDoesNotHurryBeforeItsFirstPing(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c := startSickCluster(t)
+		re := reachability{lead: c.others(c.old)[0].lead, detector: &detector{pollNow: make(chan struct{}, 1)}}
+		re.expectPing()
+		re.lead = c.old.lead
+		for range 3 * lostPings {
+			re.expectPing()
+		}
+		if len(re.detector.pollNow) > 0 {
+			t.Error("it would confirm outdated reports by polls in quick succession")
+		}
+	})
+}
