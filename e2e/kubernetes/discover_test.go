@@ -14,7 +14,7 @@ import (
 
 const discovering = "pods --selector app=limitd"
 
-// deployment is the Deployment of docs/aws.md, under a load through the sidecar example.
+// deployment is the Deployment of docs/kubernetes-deployment.md, under a load through the sidecar example.
 type deployment struct {
 	*namespace
 	load   *load
@@ -26,7 +26,7 @@ var appMachine = machines[2]
 
 func startDeployment(t *testing.T) *deployment {
 	ns := newNamespace(t)
-	ns.want(ns.follow("EKS", "create secret"), "the cluster has started")
+	ns.want(ns.follow("Start the Deployment", "create secret"), "the cluster has started")
 	example, err := os.ReadFile("../../deploy/sidecar/kubernetes.yaml")
 	ns.must(err)
 	ns.write("app.yaml", strings.NewReplacer("registry.example.com/app:1", pauseImage,
@@ -99,11 +99,11 @@ func TestDeploymentLosesAMachine(t *testing.T) {
 func TestDeploymentStartsFromASavedState(t *testing.T) {
 	t.Parallel()
 	ns := newNamespace(t)
-	ns.follow("EKS", "create secret")
+	ns.follow("Start the Deployment", "create secret")
 	const take = "kubectl exec deployment/limitd -- limitd take k 9/365d --json --addr 127.0.0.1 --id "
 	ns.await(take+"first", `"remaining": 8,`)
-	ns.sh("POD=deployment/limitd\n" + ns.block("EKS", "sh", "snapshot save"))
-	ns.want(ns.follow("EKS", "--replicas 0"), "the cluster has started")
+	ns.sh("POD=deployment/limitd\n" + ns.block("Start the Deployment", "sh", "snapshot save"))
+	ns.want(ns.follow("Start the Deployment", "--replicas 0"), "the cluster has started")
 	ns.await(take+"second", `"remaining": 7,`)
 }
 
