@@ -20,6 +20,7 @@ import (
 	"runtime"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -29,9 +30,11 @@ import (
 // maxRaw bounds the bytes of a raw call, because the garbage collector has to wait for its end.
 const maxRaw = 64 << 10
 
-// yieldAfter is how many bytes of a client's backlog are read before other goroutines get to run.
-// It is the size of the smallest buffer that a front end reads into, that of net/http.
-const yieldAfter = 4 << 10
+// A client's backlog is served until it reaches both bounds, and then other goroutines get to run.
+const (
+	yieldAfter = 4 << 10                // bytes: the smallest buffer that a front end reads into, that of net/http
+	timeSlice  = 400 * time.Microsecond // yielding after each buffer would cost quick pipelines a tenth of their rate
+)
 
 // stream is what TCP and Unix connections have in common.
 type stream interface {
@@ -114,8 +117,9 @@ type reader struct {
 	lender Lender // nil: buf is the caller's
 	late   error  // followed the data of the last read; the kernel reports it only once
 
-	yield   func() // nil: reads never yield
-	backlog int    // bytes of consecutive reads that filled their buffers, since the last yield
+	yield   func()    // nil: reads never yield
+	backlog int       // bytes of consecutive reads that filled their buffers, since the last yield
+	since   time.Time // of that yield, or of the first of those reads; zero without a backlog
 }
 
 // A Lender provides a read buffer only while there may be input, so that an idle connection needs none.
@@ -147,11 +151,22 @@ func (c *Conn) read(b []byte, l Lender, wait bool) (int, error) {
 	r.lender = l
 	err := c.raw.Read(r.callback)
 	// Yielding before the read could let a short deadline pass although input is there.
-	if r.yield != nil && r.backlog >= yieldAfter {
-		r.backlog = 0
-		r.yield()
+	if r.yield != nil && r.backlog > 0 {
+		r.yieldIfDue()
 	}
 	return c.finish("read", &r.transfer, err)
+}
+
+// yieldIfDue is called after a read that has filled its buffer.
+func (r *reader) yieldIfDue() {
+	switch {
+	case r.since.IsZero():
+		r.since = time.Now()
+	case r.backlog >= yieldAfter && time.Since(r.since) >= timeSlice:
+		r.yield()
+		r.backlog = 0
+		r.since = time.Now()
+	}
 }
 
 // attempt reads once. It returns false to be called again when the socket is readable.
@@ -167,6 +182,7 @@ func (r *reader) attempt(fd uintptr) bool {
 	r.backlog += r.n
 	if r.n < len(b) {
 		r.backlog = 0
+		r.since = time.Time{}
 	}
 	if r.err != syscall.EAGAIN {
 		return true

@@ -310,6 +310,7 @@ func TestReadsYieldOnlyDuringAClientsBacklog(t *testing.T) {
 		check(t, err)
 		await(t, "the input", func() bool { return near.Unread() == tc.sent })
 		for near.Unread() > 0 {
+			near.in.since = time.Now().Add(-timeSlice)
 			_, err := near.Read(make([]byte, tc.buffer))
 			check(t, err)
 		}
