@@ -9,14 +9,14 @@ func TestAProcessIsBusyUntilASecondShowsOtherwise(t *testing.T) {
 	var m cpuMeter
 	start := time.Now()
 	for _, step := range []struct {
-		atMS, usedMS time.Duration
+		atMS, usedMS int
 		busy         bool
 	}{
 		{0, 0, true}, {500, 10, true}, {1000, 100, false}, {2000, 1100, true},
 		{60_000, 3000, true}, // an average over a minute says nothing about now
 		{61_000, 3100, false},
 	} {
-		if got := m.observe(start.Add(step.atMS*time.Millisecond), step.usedMS*time.Millisecond, 2); got != step.busy {
+		if got := m.observe(start.Add(time.Duration(step.atMS)*time.Millisecond), time.Duration(step.usedMS)*time.Millisecond, 2); got != step.busy {
 			t.Errorf("at %d ms: busy is %v", step.atMS, got)
 		}
 	}
