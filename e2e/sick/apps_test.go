@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os/exec"
 	"strings"
@@ -29,8 +30,16 @@ func startApps(c *cluster) (apps []load, noise control) {
 	framework.AwaitHTTP(t, flask+"/greedy", http.StatusTooManyRequests, "")
 	framework.AwaitHTTP(t, express+"/greedy", http.StatusTooManyRequests, "")
 	framework.AwaitHTTP(t, unlimited+"/steady", http.StatusOK, "")
-	apps = []load{startLoad(t, "flask", userRate, users(t, flask)), startLoad(t, "express", userRate, users(t, express))}
-	noise = control{t, startLoad(t, "control", userRate, users(t, unlimited))}
+
+	// An idle connection would occupy one of gunicorn's workers.
+	closing := &http.Transport{DisableKeepAlives: true}
+	// Idle connections are closed before Node.js closes them, which would race with a request.
+	pooling := &http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 3 * time.Second}
+	apps = []load{
+		startLoad(t, "flask", userRate, users(t, flask, closing)),
+		startLoad(t, "express", userRate, users(t, express, pooling.Clone())),
+	}
+	noise = control{t, startLoad(t, "control", userRate, users(t, unlimited, pooling.Clone()))}
 	time.Sleep(2 * time.Second)
 	return apps, noise
 }
@@ -63,9 +72,9 @@ func launchTypeScript(t *testing.T, name string, env []string, args ...string) *
 }
 
 // users makes the requests of a steady user, and of a greedy one who has used up the limit.
-func users(t *testing.T, url string) call {
-	// Idle connections are closed before Node.js closes them, which would race with a request.
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 3 * time.Second}}
+func users(t *testing.T, url string, transport *http.Transport) call {
+	transport.DialContext = (&net.Dialer{Timeout: userTimeout}).DialContext
+	client := &http.Client{Transport: transport}
 	t.Cleanup(client.CloseIdleConnections)
 	get := func(ctx context.Context, path string) outcome {
 		status, body, err := fetch(ctx, client, http.MethodGet, url+path, "")
