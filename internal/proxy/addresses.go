@@ -43,6 +43,7 @@ type address struct {
 // run finds and watches the nodes, until ctx ends.
 func (ns *nodes) run(ctx context.Context) {
 	ns.ctx = ctx
+	go ns.keepPulse(ctx)
 	var resolved time.Time
 	for {
 		if ns.view().leader == nil || time.Since(resolved) >= resolveEvery {

@@ -70,6 +70,8 @@ type delivery struct {
 	waited    time.Duration // in all
 	lastTried *node         // is avoided in the next attempt
 	mayWait   bool          // a node has said that the batch needs a private connection
+
+	frozenBefore, frozen time.Duration // the freezes before the delivery, and during it
 }
 
 // notCounting postpones the deadline by a command's own wait. After a wait of more than the timeout, the next
@@ -88,7 +90,7 @@ func (d *delivery) notCounting(wait, timeout time.Duration) {
 // deliver sends the first commands until a node answers them, and leaves its answer in s.reply.
 func (s *session) deliver() error {
 	now := time.Now()
-	d := delivery{size: s.doubt, deadline: now.Add(s.p.cfg.Timeout)}
+	d := delivery{size: s.doubt, deadline: now.Add(s.p.cfg.Timeout), frozenBefore: s.p.nodes.noticeFreeze(now)}
 	if d.size == 0 {
 		d.size = len(s.in.batch())
 	}
@@ -115,6 +117,7 @@ func (s *session) deliver() error {
 			s.stayUntil = time.Now().Add(stayFor)
 			final = false
 		}
+		d.skipFreezes(s.p.nodes, time.Now())
 		if final || triedAll || time.Until(d.deadline) <= pause {
 			return err
 		}
@@ -159,6 +162,7 @@ func notRun(err error) bool {
 // that has outlasted the timeout, that happens at once.
 func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last bool) {
 	for ; ; now = time.Now() {
+		d.skipFreezes(s.p.nodes, now)
 		v = s.p.nodes.view()
 		if !s.begun && s.doubt == 0 {
 			v = v.forNewSessions()

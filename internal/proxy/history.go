@@ -114,7 +114,7 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	successor := slices.IndexFunc(others, func(x sighting) bool { return x.succeeds(c.served) })
 	// A stranger at a few addresses is no replacement. It would admit calls from empty counts during an outage.
 	majority := len(others) > 0 && s.hasMajority(others[0])
-	outnumbered := own.led && len(others) > 0 && others[0].listed > own.listed
+	outnumbered := own.led && len(others) > 0 && others[0].listed > own.listed+s.untried
 	c.leaving = own.listed == 0 && (majority || successor >= 0)
 	switch {
 	case leaderless && successor >= 0:

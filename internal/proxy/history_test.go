@@ -61,6 +61,7 @@ func TestChoiceOfHistory(t *testing.T) {
 		{"or without any node", "PPP --S", staging, never},
 		{"a wrong guess, and a dead address", "---S PP-S", production, 1},
 		{"the name moves to a restore and a stranger", "PPP RS-|PPP", restored, 31},
+		{"a guess whose nodes answer last after a freeze", "PPP--SS P????SS PPP--SS", staging, never},
 		{"a recovery", "PPP p-C", recovered, 4},
 		{"a restore", "PPP --R", restored, 4},
 		{"a restore beside a cluster that works", "PPP PPR", restored, never},

@@ -73,6 +73,7 @@ type nodes struct {
 	reloadNow chan struct{}
 	names     resolve.Resolver
 	current   atomic.Pointer[view]
+	pulse     atomic.Pointer[pulse] // the latest; written under mu
 	poolStats pool.Stats
 
 	redialEvery time.Duration
@@ -104,6 +105,7 @@ func newNodes(cfg *Config, targets []client.Target, seats *seats) *nodes {
 	first := &view{outage: time.Now(), err: errNotProbed, outdated: make(chan struct{})}
 	first.nodeUp, ns.announceNode = context.WithCancel(context.Background())
 	ns.current.Store(first)
+	ns.pulse.Store(&pulse{at: time.Now()})
 	return ns
 }
 

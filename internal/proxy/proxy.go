@@ -13,6 +13,7 @@
 //	probe.go      asks a node ten times a second
 //	history.go    chooses the cluster to serve, if several answer
 //	view.go       publishes which nodes are up and which one leads
+//	freeze.go     notices that the process has not been running
 //	upstream.go   one connection to a node
 //
 // These serve the clients:
@@ -37,6 +38,8 @@
 //   - A history is a cluster's ID and generation. The proxy serves one.
 //   - A batch is in doubt once a copy of it may have taken effect. Only an answer ends the doubt.
 //   - An outage is a time in which no node that is up knows a leader.
+//   - A freeze is a time in which the process does not run, as between two invocations on AWS Lambda.
+//     It does not count towards an outage, a batch's timeout or a move to another history.
 package proxy
 
 import (

@@ -56,9 +56,11 @@ var errForeign = errors.New("the node belongs to another cluster")
 
 // publish makes a new view. It and the functions below need ns.mu.
 func (ns *nodes) publish() {
+	now, thawed := ns.thaw()
+	defer ns.pulse.Store(now) // last, so that a session that sees it also sees the view
 	old := ns.view()
 	v := &view{err: ns.lookupErr, outdated: make(chan struct{})}
-	v.histories = ns.chooseHistory(old.histories)
+	v.histories = ns.chooseHistory(now.at.Add(-now.frozen), old.histories)
 	v.history = ns.history.served
 	for _, key := range slices.Sorted(maps.Keys(ns.byKey)) {
 		switch n := ns.byKey[key]; {
@@ -78,9 +80,12 @@ func (ns *nodes) publish() {
 		}
 	}
 	if len(v.led) == 0 {
-		v.outage = cmp.Or(old.outage, time.Now())
+		v.outage = cmp.Or(old.outage, now.at)
+		if thawed { // the outage from before the freeze may be long over
+			v.outage = now.at
+		}
 	}
-	ns.noteChanges(old, v)
+	ns.noteChanges(old, v, thawed)
 	v.nodeUp = old.nodeUp
 	if v.nodesUp() == 0 && old.nodesUp() > 0 {
 		v.nodeUp, ns.announceNode = context.WithCancel(context.Background())
@@ -119,9 +124,10 @@ func leadsRather(n *node, other, before *peer) bool {
 }
 
 // chooseHistory updates ns.history, and returns the number of histories for which some node answers.
-func (ns *nodes) chooseHistory(before int) int {
+// The clock of now stands still during a freeze.
+func (ns *nodes) chooseHistory(now time.Time, before int) int {
 	s, previous := ns.survey(), ns.history.served
-	if reason := ns.history.observe(time.Now(), s, ns.cfg.Timeout); reason != "" {
+	if reason := ns.history.observe(now, s, ns.cfg.Timeout); reason != "" {
 		ns.cfg.Log.Warn("moved to another cluster", "cluster", ns.history.served.String(), "previous", previous.String(), "reason", reason)
 		for _, n := range ns.byKey {
 			n.dialed = time.Time{} // the previous cluster is reported only if an address leads to it again
@@ -167,12 +173,12 @@ func (ns *nodes) survey() (s survey) {
 }
 
 // noteChanges logs how a view differs from the one before, and reacts to a new leader.
-func (ns *nodes) noteChanges(old, v *view) {
+func (ns *nodes) noteChanges(old, v *view, thawed bool) {
 	if old.leader != nil {
 		ns.leaderSeen = time.Now()
 	}
 	usable := v.forNewSessions().led
-	if len(usable) == 0 && len(old.forNewSessions().led) > 0 {
+	if len(usable) == 0 && len(old.forNewSessions().led) > 0 && !thawed {
 		ns.cfg.Log.Warn("no node that is up knows a leader")
 	}
 	if v.leader != nil && (old.leader == nil || old.leader.node != v.leader.node) {

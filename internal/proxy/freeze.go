@@ -1,0 +1,91 @@
+package proxy
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// shortestFreeze is the gap between two pulses from which the process counts as having been frozen.
+	shortestFreeze = time.Second
+	// longFreeze is a freeze after which no connection is trusted. The network may have dropped it without
+	// telling either end, and a batch would then wait on it for the whole timeout.
+	longFreeze = 10 * time.Second
+	// resendWithin bounds the freezes that a batch outlives. The leader keeps a slot's record for an
+	// hour, and a later copy would take effect again.
+	resendWithin = 30 * time.Minute
+)
+
+// pulse records that the process was running. It is not modified.
+type pulse struct {
+	at     time.Time
+	frozen time.Duration // in all until then, by the monotonic clock
+}
+
+// gap returns the time since the pulse. If the whole machine was suspended, only the wall clock shows it.
+func (p *pulse) gap(now time.Time) time.Duration {
+	return max(now.Sub(p.at), time.Duration(now.UnixNano()-p.at.UnixNano()))
+}
+
+// keepPulse records pulses until ctx ends.
+func (ns *nodes) keepPulse(ctx context.Context) {
+	for ctx.Err() == nil {
+		ns.beat()
+		time.Sleep(shortestFreeze / 4)
+	}
+}
+
+// beat records a pulse, and publishes a view if it ends a freeze.
+func (ns *nodes) beat() {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	last, now := ns.pulse.Load(), time.Now()
+	if last.gap(now) >= shortestFreeze {
+		ns.publish()
+	} else {
+		ns.pulse.Store(&pulse{now, last.frozen})
+	}
+}
+
+// noticeFreeze makes sure that the view is not from before a freeze, because a session may be the first
+// to run after one. It returns the length of all freezes so far.
+func (ns *nodes) noticeFreeze(now time.Time) time.Duration {
+	if ns.pulse.Load().gap(now) >= shortestFreeze {
+		ns.beat()
+	}
+	return ns.pulse.Load().frozen
+}
+
+// thaw returns the next pulse, and whether it ends a freeze. After a long one, the proxy looks for the nodes as
+// it does at its start, but keeps its history. It needs ns.mu.
+func (ns *nodes) thaw() (_ *pulse, thawed bool) {
+	last, now := ns.pulse.Load(), time.Now()
+	gap := last.gap(now)
+	if gap < shortestFreeze {
+		return &pulse{now, last.frozen}, false
+	}
+	if gap >= longFreeze {
+		ns.cfg.Log.Info("reconnecting after a freeze", "frozen", gap.Round(time.Second))
+		for _, n := range ns.byKey {
+			n.stop()
+		}
+		clear(ns.byKey)
+		for _, a := range ns.addresses {
+			a.last = nil
+			a.err = errNotProbed
+		}
+	}
+	return &pulse{now, last.frozen + now.Sub(last.at)}, true
+}
+
+// skipFreezes postpones the deadline by the freezes since the last call.
+func (d *delivery) skipFreezes(ns *nodes, now time.Time) {
+	frozen := ns.noticeFreeze(now) - d.frozenBefore
+	if frozen >= resendWithin {
+		d.deadline = now
+	} else if frozen > d.frozen {
+		// notCounting may already have skipped the same time.
+		d.deadline = now.Add(min(d.deadline.Sub(now)+frozen-d.frozen, ns.cfg.Timeout))
+	}
+	d.frozen = frozen
+}
