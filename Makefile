@@ -10,7 +10,7 @@ NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-.PHONY: run build install dist dist-packages dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions sick nightly previous bench bench-previous
+.PHONY: run build install dist dist-packages dist-lambda dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions sick nightly previous bench bench-previous
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -29,13 +29,13 @@ install:
 	install -m 0755 bin/limitd "$(BINDIR)/limitd"
 
 # All files of a release and their checksums, in DIST. Each part also builds alone.
-dist: dist-chart dist-node dist-python dist-image dist-packages
+dist: dist-chart dist-node dist-python dist-image dist-lambda dist-packages
 	$(DIST_SH) checksums
 
 DIST_SH = DIST="$(DIST)" PLATFORMS='$(PLATFORMS)' IMAGE='$(IMAGE)' NFPM='$(NFPM)' RELEASE_BUILD='$(RELEASE_BUILD)' deploy/dist.sh
 
-# The archives and Linux packages need only Go. The image needs Buildah, and the chart Helm.
-dist-packages dist-image dist-chart:
+# The archives and Linux packages need only Go. The image needs Buildah, the chart Helm, and the Lambda layers zip.
+dist-packages dist-lambda dist-image dist-chart:
 	$(DIST_SH) $(@:dist-%=%)
 
 # The npm tarball of sdk/node. npm fetches the TypeScript compiler if it is not installed.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Usage: dist.sh packages|image|chart|checksums
+# Usage: dist.sh packages|lambda|image|chart|checksums
 # Writes one part of a release into DIST. The Makefile sets the variables.
 # shellcheck disable=SC2086 # RELEASE_BUILD, NFPM and owner hold several words
 set -eu
@@ -24,7 +24,7 @@ packages() {
 	cp -R LICENSE README.md CHANGELOG.md cluster.example.toml docs "$stage"
 	rm -r "$stage/docs/site"
 	cp -R examples/admin.sh examples/gateways examples/policies "$stage/examples"
-	cp -R deploy/monitoring deploy/package "$stage/deploy"
+	cp -R deploy/aws deploy/monitoring deploy/package "$stage/deploy"
 	owner='--uid 0 --gid 0' # BSD tar
 	if tar --version | grep -q GNU; then owner='--owner=0 --group=0'; fi
 
@@ -40,6 +40,22 @@ packages() {
 			env VERSION="$version" ARCH="$arch" STAGE="$stage" \
 				$NFPM package --config deploy/package/nfpm.yaml --packager $format --target "$name.$format"
 		done
+	done
+}
+
+# Lambda unpacks a layer into /opt.
+lambda() {
+	mkdir "$stage/bin" "$stage/extensions"
+	install -m 755 deploy/lambda-extension.sh "$stage/extensions/limitd-proxy"
+	install -m 644 LICENSE "$stage/LICENSE.limitd"
+	for platform in $PLATFORMS; do
+		[ "${platform%/*}" = linux ] || continue
+		need zip 'Lambda layer'
+		name=${prefix}_lambda_${platform#*/}.zip
+		build "$platform" "$stage/bin/limitd"
+		(cd "$stage" && zip -qrX layer.zip bin extensions LICENSE.limitd)
+		mv "$stage/layer.zip" "$name"
+		echo "created layer: $name"
 	done
 }
 
@@ -109,6 +125,6 @@ trap 'rm -rf "$stage"' EXIT
 mkdir -p "$DIST"
 
 case ${1:-} in
-packages | image | chart | checksums) "$1" ;;
-*) fail "usage: dist.sh packages|image|chart|checksums" ;;
+packages | lambda | image | chart | checksums) "$1" ;;
+*) fail "usage: dist.sh packages|lambda|image|chart|checksums" ;;
 esac

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,6 +21,7 @@ import (
 	"limitd/internal/client"
 	"limitd/internal/config"
 	"limitd/internal/proxy"
+	"limitd/internal/proxy/lambda"
 )
 
 type proxyFlags struct {
@@ -28,7 +30,7 @@ type proxyFlags struct {
 	listen, httpListen     string
 	maxRequest, maxBuffers string
 	logFormat              string
-	insecure               bool
+	insecure, extension    bool
 }
 
 func newProxy() *cobra.Command {
@@ -56,6 +58,7 @@ stand for several nodes.`,
 	flags.StringVar(&f.maxRequest, "max-request-bytes", "3MiB", "`SIZE` of one command")
 	flags.StringVar(&f.maxBuffers, "max-buffers", "256MiB", "`SIZE` of the large commands and replies of all connections together")
 	flags.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log: text or json")
+	flags.BoolVar(&f.extension, "lambda-extension", false, "run as an extension of AWS Lambda, and stop with its environment")
 	f.tlsFlags(cmd)
 	return cmd
 }
@@ -129,8 +132,27 @@ func (f *proxyFlags) run(cmd *cobra.Command) error {
 		go server.Serve(netutil.LimitListener(httpLn, maxProxyHTTP))
 	}
 	log.Info("proxying", "listen", f.listen, "max_clients", f.cfg.MaxClients, "version", version)
-	p.Serve(ctx, ln)
+	if f.extension {
+		err = serveAsExtension(ctx, p, ln)
+	} else {
+		p.Serve(ctx, ln)
+	}
 	log.Info("stopped")
+	return err
+}
+
+// serveAsExtension serves until ctx ends, or Lambda shuts the environment down.
+func serveAsExtension(ctx context.Context, p *proxy.Proxy, ln net.Listener) error {
+	serving, stop := context.WithCancel(ctx)
+	result := make(chan error, 1)
+	go func() {
+		result <- lambda.Run(ctx)
+		stop()
+	}()
+	p.Serve(serving, ln)
+	if err := <-result; err != nil && ctx.Err() == nil {
+		return fmt.Errorf("--lambda-extension: %w", err)
+	}
 	return nil
 }
 

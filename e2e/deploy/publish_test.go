@@ -65,10 +65,10 @@ func TestDeployPublish(t *testing.T) {
 	refused("invalid username/password", "REGISTRY_PASSWORD=wrong", publish, dist, image)
 	client(publish, dist, image)
 
-	// Three packages and an SBOM for each architecture, the image, the chart, their digests and two SDKs.
+	// Three packages, a layer and an SBOM for each architecture, the image, the chart, their digests and two SDKs.
 	built, _ := filepath.Glob(filepath.Join(dist, "limitd*"))
 	sums := framework.MustRun(t, dist, "sha256sum", "-c", "SHA256SUMS")
-	if len(built) != 13 || strings.Count(sums, ": OK") != len(built) {
+	if len(built) != 15 || strings.Count(sums, ": OK") != len(built) {
 		t.Errorf("the files %q have the checksums:\n%s", built, sums)
 	}
 	installAsTheGuideSays(t, dist)

@@ -109,6 +109,7 @@ func TestEveryPageWithCodeHasItsTest(t *testing.T) {
 		"docs/clients.md":           "TestPagesRun",
 		"docs/clients-reference.md": "TestPagesRun",
 		"docs/go-client.md":         "TestManualQuotesTheExamples",
+		"docs/lambda.md":            "TestDeployLambda",
 		"docs/litellm.md":           "TestLiteLLMSubclassOfTheManual",
 		"docs/llm.md":               "TestTheLLMPageShowsTheExamples",
 		"docs/login-recipes.md":     "TestManualQuotesTheLoginRecipes, test_recipes.py and refusals.test.ts",
