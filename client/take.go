@@ -125,7 +125,8 @@ func (c *Client) queue(ctx context.Context, r *Request, m mode, left time.Durati
 }
 
 func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, error) {
-	if r.Fallback != nil && c.down(r) && c.pause(ctx, 0) == nil {
+	mayDegrade := r.Policy != "" // so send asks a responding node, which knows the bans and on_error
+	if r.Fallback != nil && c.down(r) && !mayDegrade && c.pause(ctx, 0) == nil {
 		return c.fallBack(ctx, r, m.peek, ErrUnavailable)
 	}
 	limited, cancel := c.patience(ctx, r)

@@ -35,7 +35,8 @@ func (n *Node) Leaderless() time.Duration {
 }
 
 func (o *outage) check() {
-	// When Raft's requests stop, only a poll tells whether the leader still decides.
+	// When Raft's requests stop, only a poll tells whether the leader still decides. It is asked in three
+	// checks, because a leader whose disk hangs gives up at about the same moment.
 	if quiet := time.Duration(o.clock.Boot()-o.lease.arrivals.heard.Load()) - o.cfg.Heartbeat; quiet > 0 && quiet < 3*clock.StepEvery {
 		o.detector.askForPoll()
 	}

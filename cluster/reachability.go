@@ -43,6 +43,7 @@ func (re *reachability) expectPing() {
 	const giveUp = 3 * lostPings
 	if !re.lead.leading() {
 		re.unpinged.Store(giveUp) // the followers of a new leader may need a regular poll to find its address
+		return
 	}
 	if missing := re.unpinged.Add(1); missing >= lostPings && missing <= giveUp {
 		re.detector.askForPoll()

@@ -9,10 +9,11 @@ import (
 )
 
 const (
-	// These two apply to a silence timeout up to 300 ms, and grow in proportion to a longer one.
+	// These two apply to a silence timeout up to usualSilence, and grow in proportion to a longer one.
 	pingEvery = 100 * time.Millisecond
 	slowTrip  = 20 * time.Millisecond // a call is delayed several times on its way, and a ping only once
 
+	usualSilence   = 300 * time.Millisecond
 	pingsPerPeriod = 10
 	periods        = 5
 	lostPings      = 5 // in a row, after which the leader counts as undialable
@@ -48,19 +49,23 @@ func (t *trips) add(took time.Duration) {
 	}
 }
 
-// typicalWorst returns the time that the slowest ping has reached in most periods. So a single pause
-// does not count, but regular pauses and packet loss do. It returns false if there are too few pings.
-func (t *trips) typicalWorst() (time.Duration, bool) {
-	var worst []time.Duration
+func (t *trips) mean() (sum time.Duration) {
+	for _, took := range t.took {
+		sum += took
+	}
+	return sum / time.Duration(max(len(t.took), 1))
+}
+
+// oftenLate reports whether some ping has exceeded the limit in most periods, by enough to raise the
+// mean. So neither a single pause nor slight jitter counts, but regular pauses and packet loss do.
+func (t *trips) oftenLate(limit time.Duration) bool {
+	late := 0
 	for period := range slices.Chunk(t.took, pingsPerPeriod) {
-		worst = append(worst, slices.Max(period))
+		if slices.Max(period) > limit {
+			late++
+		}
 	}
-	const most = periods/2 + 1
-	if len(worst) < most {
-		return 0, false
-	}
-	slices.Sort(worst)
-	return worst[len(worst)-most], true
+	return late > periods/2 && t.mean() > limit/4
 }
 
 // lost reports whether the answers have stopped. If there never was one, all new connections may be
@@ -68,7 +73,7 @@ func (t *trips) typicalWorst() (time.Duration, bool) {
 func (t *trips) lost() bool { return t.answered && t.unanswered > lostPings }
 
 func (rt *roundTrips) scaled(d time.Duration) time.Duration {
-	return max(d, time.Duration(float64(d)*float64(rt.cfg.SilenceTimeout)/float64(3*pingEvery)))
+	return max(d, time.Duration(float64(d)*float64(rt.cfg.SilenceTimeout)/float64(usualSilence)))
 }
 
 // measure pings the leader. After a slow answer it pings the other voters too, for comparison.
@@ -137,18 +142,17 @@ func (rt *roundTrips) lostLeader() string {
 func (rt *roundTrips) slowLeader() string {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	if rt.leader == "" {
+	if rt.leader == "" || !rt.trips[rt.leader].oftenLate(rt.scaled(slowTrip)) {
 		return ""
 	}
-	leaders, _ := rt.trips[rt.leader].typicalWorst()
 	faster := 1 // this node
 	for _, t := range rt.trips {
-		// The others have had fewer pings, which must not flatter them.
-		if took, ok := t.typicalWorst(); ok && len(t.took) >= (periods-1)*pingsPerPeriod && took*slowFactor < leaders {
+		enough := len(t.took) >= (periods-1)*pingsPerPeriod // a few pings may be quick by chance
+		if enough && t.mean()*slowFactor < rt.trips[rt.leader].mean() {
 			faster++
 		}
 	}
-	if leaders <= rt.scaled(slowTrip) || faster <= rt.replica.voters()/2 {
+	if faster <= rt.replica.voters()/2 {
 		return ""
 	}
 	return string(rt.leader)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math/rand/v2"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -129,6 +130,14 @@ func TestLeaderStaysUnlessAMajorityIsMuchFaster(t *testing.T) {
 		"all links":         func(c *sickCluster) { c.delayCallsTo(c.nodes...) },
 		"a follower's link": func(c *sickCluster) { c.delayCallsTo(c.others(c.old)[0]) },
 		"its own load":      func(c *sickCluster) { c.busy.Store(true); c.delayCallsTo(c.old) },
+		"equal jitter": func(c *sickCluster) {
+			c.beforeWrite.Store(new(func(string, []byte) {
+				if rand.IntN(100) < 6 {
+					time.Sleep(25 * time.Millisecond)
+				}
+			}))
+			time.Sleep(2 * time.Minute)
+		},
 		"it recovers last": func(c *sickCluster) {
 			c.setSyncs(slow, c.nodes...)
 			c.load(5 * time.Second)

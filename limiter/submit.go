@@ -13,10 +13,11 @@ func (l *Limiter) submitSupported(chunk *Chunk, calls []Call) {
 		timeout = min(timeout, a.Timeout)
 	}
 	deadline := l.clock.After(timeout)
+	patience := timeout // for what comes before Submit
 	if l.sender.InOutage(chunk.Attempt) {
-		timeout = 0
+		patience = 0
 	}
-	behind := l.followReports(calls, timeout/2) // on a regional node, a call must not overtake earlier admissions
+	behind := l.followReports(calls, patience/2) // on a regional node, a call must not overtake earlier admissions
 	if behind != OK {
 		call.FailAll(calls, behind)
 		return
@@ -30,7 +31,7 @@ func (l *Limiter) submitSupported(chunk *Chunk, calls []Call) {
 		return
 	}
 	refusal := NeedsUpgrade
-	if !l.node.Leading() && !l.node.AwaitLeader(min(l.cfg.LeaderWait, timeout)) {
+	if !l.node.Leading() && !l.node.AwaitLeader(min(l.cfg.LeaderWait, patience)) {
 		refusal = ClusterDown // this node may simply not have heard from the others yet
 	} else if !l.node.Leading() && version == 1 && l.f.Applied() == 0 {
 		refusal = Loading // a joining node knows the leader before it knows the members' versions

@@ -77,7 +77,7 @@ func (c *client) runBatch(args [][]byte) {
 func (c *client) runRequest(q link.Request) {
 	c.proxied = proxied{running: true, waited: q.Waited, attempt: limiter.Attempt{
 		Slot: q.Slot, Number: q.Number, Length: len(q.Commands), Again: q.Flags&link.Again != 0, Last: q.Flags&link.Last != 0,
-		Timeout: q.Left - min(q.Left/2, 200*time.Millisecond), // the rest is for the way here and back
+		Timeout: q.Timeout(),
 	}}
 	c.batch.changed = q.Flags&link.Piped != 0
 	var reply link.Reply

@@ -159,3 +159,15 @@ func FuzzRun(f *testing.F) {
 		}
 	})
 }
+
+// A healthy call must get nearly all of the time, also with the shortest --timeout.
+func TestTimeThatABatchLeavesToTheNode(t *testing.T) {
+	const ms = time.Millisecond
+	for want, q := range map[time.Duration]link.Request{
+		0: {}, 225 * ms: {Left: 250 * ms}, 5 * ms: {Left: 10 * ms}, 200 * ms: {Left: 400 * ms, Flags: link.Last},
+	} {
+		if got := q.Timeout(); got != want {
+			t.Errorf("%+v: %v, want %v", q, got, want)
+		}
+	}
+}

@@ -46,7 +46,7 @@ see "limitd recover --help".`,
 			if yes {
 				command = append(command, "LOST", strings.Join(lost, ","))
 			}
-			c.AnyState = true
+			// If any address leads to a node with a leader, that one is asked, and refuses.
 			reply, err := c.Call(ctx, timeout, command...)
 			if err != nil {
 				return err
@@ -76,7 +76,6 @@ see "limitd recover --help".`,
 
 // awaitRecovery waits until some node serves the new generation.
 func (c *remote) awaitRecovery(ctx context.Context, plan object) error {
-	c.AnyState = false // prefer a node that has a leader
 	for {
 		status, err := c.rows(ctx, memberTimeout, "", "STATUS")
 		if err == nil && status[0].number("generation") == plan.number("generation") && status[0].number("ready") == 1 {

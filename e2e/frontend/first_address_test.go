@@ -92,6 +92,7 @@ limits = "concurrent:2"
 		{line: "snapshot confirm current.snapshot", want: "confirmed"},
 		{line: "backup --dir backups --keep 1", want: `backups/limitd-`},
 		{line: "cluster init", want: "a cluster already exists"},
+		{line: "cluster recover", want: "has a leader, so no recovery is needed", fails: true},
 		{line: "cluster status", want: `(?m)^ready +1$`},
 		{line: "cluster nodes", want: `(?s) leader .*Quorum: yes`},
 		{line: "cluster wait --timeout 3s", want: `: a: it is not ready\n$`, fails: true},

@@ -37,7 +37,7 @@ func TestClusterNodesAfterTwoOfThreeWereWiped(t *testing.T) {
 		}
 		c.Start(nd)
 	}
-	const advice = "Keep the data of n3: stop the node and run `limitd recover`"
+	const advice = "Keep the data of n3: start any of them that is stopped, and then run `limitd cluster recover`"
 	for _, nd := range c.Nodes {
 		awaitNodes(t, nd, "empty empty not-ready", false, advice)
 	}

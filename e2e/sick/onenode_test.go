@@ -54,7 +54,9 @@ func (s sickness) test(t *testing.T, victim int) {
 	}
 	c.heal()
 
-	t.Logf("new terms: %d", c.term()-term)
+	if elections := c.term() - term; victim > 0 && elections > 0 {
+		t.Errorf("a sick follower has caused %d elections", elections)
+	}
 	for _, app := range apps {
 		all := app.finish()
 		control.checkRecovery(app, before, began, after)

@@ -30,6 +30,8 @@ func (c control) checkP99(l load, period span, bound time.Duration) {
 	switch {
 	case len(all) == 0:
 		c.t.Errorf("%s made no requests in the measured period", l.name)
+	case all.percentile(50) > bound: // no noise excuses that
+		c.t.Errorf("%s: the median is %v, want a p99 of at most %v", l.name, all.percentile(50), bound)
 	case p99 > bound+3*noise: // The application, the proxy and a node can each be delayed.
 		c.t.Errorf(problem, l.name, p99, bound, noise)
 	case p99 > bound:

@@ -458,3 +458,26 @@ test("a node that refuses a call ends an outage", async (t) => {
     for (let i = 0; i < 3; i++) await assert.rejects(limitd.take("k", "1/1h"));
   }
 });
+
+test("an outage keeps a policy's denials, and is forgotten after a lull", async (t) => {
+  let [up, silent, skipped] = [false, false, 0];
+  const realNow = performance.now.bind(performance);
+  t.mock.method(performance, "now", () => realNow() + skipped);
+  const denial = says(429, { ...admission, allowed: false, reason: "banned" });
+  const node = await mock(t, (res, req) => {
+    if (up) return says(200, admission)(res);
+    if (silent) return req.socket.destroy();
+    if (req.url?.includes("check")) return denial(res);
+    skipped = patient.timeoutMs;
+    return problem(503, "clusterdown")(res);
+  });
+  const limitd = new Limitd({ urls: [node.url], ...patient, fallbackTimeoutMs: 60_000 });
+  await assert.rejects(limitd.take("k", "5/min"));
+  assert.equal((await limitd.check("p", { user: "ann" }, { fallback: "open" })).reason, "banned");
+
+  silent = true;
+  await assert.rejects(limitd.take("k", "5/min", { signal: AbortSignal.timeout(500) }));
+  up = true;
+  skipped += 2000;
+  await Promise.all(Array.from({ length: 20 }, () => limitd.take("k", "5/min")));
+});

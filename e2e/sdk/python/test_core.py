@@ -112,6 +112,14 @@ class Waiting(unittest.TestCase):
         self.assertEqual(io.sent[1][8], "600000ms")
         self.assertAlmostEqual(io.time, 1300, delta=0.002)
 
+    def test_a_policy_call_asks_a_responding_node_before_it_falls_back(self) -> None:
+        io = ScriptedIO(lambda _: limitd.ReplyError("CLUSTERDOWN", "no leader"), fallback=limitd.ADMIT_ALL)
+        io.cluster._outage, io.cluster._nodes[0].responds = _cluster.Outage(-60, 0), True
+        with self.assertLogs("limitd"):
+            self.assertEqual(io.take(Call("k", "1/s")).reason, "fallback")
+            self.assertEqual(io.take(Call(policy="p")).reason, "fallback")
+        self.assertEqual([command[0] for command in io.sent], ["RL.CHECK"])
+
     def test_too_many_waiters_are_no_outage(self) -> None:
         busy = limitd.ReplyError("BUSY", "10000 calls are already waiting on this node")
         io = ScriptedIO(lambda c: busy if "WAIT" in c else [0, 10, 0, 1000, 1000, 0], fallback=limitd.ADMIT_ALL)

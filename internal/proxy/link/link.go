@@ -53,6 +53,16 @@ type Request struct {
 	Left     time.Duration // for which the proxy waits for the reply; 0: not said, as in version 1
 }
 
+// Timeout returns how long a node may take for the batch's calls, or 0 for no bound. The rest of Left is
+// for the way there and back. A late answer to the last copy is lost to the client, so that keeps more.
+func (q *Request) Timeout() time.Duration {
+	margin := max(q.Left/16, 25*time.Millisecond)
+	if q.Flags&Last != 0 {
+		margin = 200 * time.Millisecond
+	}
+	return max(q.Left-margin, q.Left/2)
+}
+
 const batchName = "$8\r\nRL.BATCH\r\n"
 
 // Append encodes the command.

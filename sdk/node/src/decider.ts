@@ -32,6 +32,8 @@ export class Decider {
   #outage?: { since: number; failedAt: number; triedAt: number; error: UnavailableError };
   /** When the latest call that was answered began. */
   #answeredAt = -Infinity;
+  /** The calls under way that will show whether the outage is over. */
+  #trials = 0;
 
   constructor(readonly cluster: Cluster, readonly settings: Settings) {}
 
@@ -85,11 +87,14 @@ export class Decider {
     if (cluster.refusal) await cluster.checkRefusal();
     const closed = fallback === "closed";
     const down = () => this.#down(closed, options);
-    const skips = down() && !this.#beginTrial();
-    const only = skips && closed ? cluster.respondingPeer() : undefined;
+    const trial = down() && this.#beginTrial();
+    const skips = !trial && down();
+    // Under a policy, a responding node knows the bans and on_error, which a fallback does not.
+    const only = skips && (closed || question.policy) ? cluster.respondingPeer() : undefined;
     if (!skips || only) {
       const timeoutMs = closed ? settings.timeoutMs : Math.min(settings.timeoutMs, settings.fallbackTimeoutMs);
       const began = now();
+      if (trial) this.#trials++;
       try {
         const decision = await cluster.send(question, timeoutMs, options.signal, settings.timeoutMs, { down, only });
         this.#answeredAt = began;
@@ -106,6 +111,8 @@ export class Decider {
         if (cluster.refusal) throw cluster.refusal.error;
         if (closed) throw error;
         settings.onError(error);
+      } finally {
+        if (trial) this.#trials--;
       }
     } else if (closed) {
       throw new UnavailableError("unavailable", "the cluster is still down", { cause: this.#outage?.error });
@@ -123,7 +130,7 @@ export class Decider {
     if (!this.#outage) return false;
     const { since, failedAt } = this.#outage;
     const { timeoutMs } = this.settings;
-    if (now() - failedAt >= timeoutMs + 2 * TRIAL_MS) return false; // it may have ended long ago
+    if (this.#trials === 0 && now() - failedAt >= 3 * TRIAL_MS) return false; // it may have ended since
     const lastedMs = failedAt - since + 2; // a call can end that much before its timeout
     if (!closed) return lastedMs >= Math.min(timeoutMs, LONGEST_FAILOVER_MS);
     return !options.maxWaitMs && lastedMs >= Math.max(timeoutMs, LONGEST_FAILOVER_MS);

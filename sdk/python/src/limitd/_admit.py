@@ -68,7 +68,10 @@ class Admission:
 
     async def ask(self) -> Decision:
         cluster, call, fallback = self._cluster, self.call, self._cluster.settings.fallback
-        if fallback and cluster.down and not cluster.may_be_refused() and not cluster.settings.refusal:
+        if fallback:
+            self.request.fails_fast = cluster.down and not cluster.may_be_refused() and not cluster.settings.refusal
+        # Under a policy, a responding node is still asked, because it knows the bans and on_error.
+        if fallback and self.request.fails_fast and not call.policy:
             cluster.ensure_open(decides=True)
             cluster.log(Unavailable("the cluster is still down"))
             return fallback.decide(call, cluster.io.now())
