@@ -147,7 +147,8 @@ func TestDeployLambda(t *testing.T) {
 	f.freeze(5*time.Second, "an outage ended", func() { live = p.startCluster() })
 	f.report()
 
-	f.emulator.Kill()
+	syscall.Kill(descendants(f.emulator.PID())[0], syscall.SIGTERM) // the emulator sends the shutdown event
+	f.emulator.AwaitLog(`"msg":"stopped"`)
 	framework.Eventually(t, time.Minute, "the ports are free", func() bool { return p.Hub.Shell("ss -Hltn") == "" })
 	f = startFunction(p.LAN)
 	f.calls = 1
@@ -159,7 +160,8 @@ func TestDeployLambda(t *testing.T) {
 	})
 	load.AwaitProgress()
 	live = killLeader(t, live)
-	load.AwaitProgress()
+	goal := load.Calls[0].Load() + 300
+	framework.Eventually(t, 2*time.Minute, "the invocations go on", func() bool { return load.Calls[0].Load() >= goal })
 	load.Stop()
 	live = p.refill(live)
 
