@@ -16,8 +16,9 @@ import (
 
 // machine is a Kubernetes node. Machine N has the address 10.200.N.2, and its pods 10.244.N.0/24.
 type machine struct {
-	n    int
-	init *exec.Cmd
+	n      int
+	init   *exec.Cmd
+	groups cgroups
 }
 
 var machines = []*machine{{n: 1}, {n: 2}, {n: 3}, {n: 4}, {n: 5}}
@@ -37,7 +38,7 @@ func (m *machine) start() error {
 	if err != nil {
 		return err
 	}
-	groups, err := own.child(m.name())
+	m.groups, err = own.child(m.name())
 	if err != nil {
 		return err
 	}
@@ -50,7 +51,7 @@ func (m *machine) start() error {
 	m.init.Env = append(os.Environ(), fmt.Sprint(roleEnv, "=", m.n))
 	m.init.Stdout, m.init.Stderr = log, log
 	return startIsolated(m.init, func(pid int) error {
-		return errors.Join(groups.add(pid), runAll(
+		return errors.Join(m.groups.add(pid), runAll(
 			m.expand("ip link add n{n} type veth peer name eth0 netns ")+strconv.Itoa(pid),
 			m.expand("ip address add 10.200.{n}.1/24 dev n{n}"),
 			m.expand("ip link set n{n} up"),
@@ -67,7 +68,8 @@ func (m *machine) awaitReady() error {
 func (m *machine) kill() error {
 	err := errors.Join(runAll("ip link delete "+m.name()), m.init.Process.Kill())
 	m.init.Wait()
-	return err
+	// The next kubelet would wait for each dead container whose group it finds.
+	return errors.Join(err, m.groups.remove())
 }
 
 // runMachine is a machine's first process. It returns only an error.
@@ -186,7 +188,11 @@ func (m *machine) startDaemons() error {
 	if err := daemon(dir, "containerd --config=containerd.toml"); err != nil {
 		return err
 	}
-	if err := poll(time.Minute, importImages); err != nil {
+	prepare := importImages
+	if _, err := os.Stat(dir + "/kubelet.log"); err == nil { // the disk has the images from an earlier boot
+		prepare = func() error { return runAll("ctr version") }
+	}
+	if err := poll(time.Minute, prepare); err != nil {
 		return err
 	}
 	return errors.Join(
