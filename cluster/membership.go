@@ -273,5 +273,5 @@ func (c Config) noSecondCluster(h peer.Hello) error {
 	}
 	return errors.New(fmt.Sprintf("%s connected to peer address %s %s, but the data directory %s is empty: refusing to bootstrap a second cluster. ", h.RaftID, c.self().Peer, why, c.DataDir) +
 		fmt.Sprintf("If this node lost its disk, run `limitd cluster remove %s --addr MEMBER` and start it with `--join MEMBER`, where MEMBER is the client address of %s or another member. ", c.ID, datadir.NodeID(h.RaftID)) +
-		"If most voters lost theirs, run `limitd recover` on one that has its data first. To bootstrap a separate cluster, use another peer address")
+		"If most voters lost theirs, first run `limitd cluster recover` on one that has its data. To bootstrap a separate cluster, use another peer address")
 }

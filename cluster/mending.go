@@ -55,7 +55,7 @@ func (c Config) mending() string {
 	if len(c.Members) == 1 {
 		return fmt.Sprintf("If this node is the only one: %s, then %s. Otherwise, using the client address of another member: %s", move, restore, c.replaceThrough("ADDRESS", move))
 	}
-	return fmt.Sprintf("To replace this node: %s. If the cluster has lost its quorum, run `limitd recover` on the healthy node with the highest last entry. If no node is healthy: %s, %s, then join the others",
+	return fmt.Sprintf("To replace this node: %s. If the cluster has lost its quorum, keep the healthy nodes running and see `limitd cluster recover`. If no node is healthy: %s, %s, then join the others",
 		c.replacement(move), move, restore)
 }
 

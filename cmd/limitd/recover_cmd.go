@@ -39,6 +39,7 @@ func newRecover() *cobra.Command {
 		Use:   "recover",
 		Short: "Rebuild a cluster from one node after permanent loss of quorum",
 		Long: `Rebuild a cluster from one surviving node after permanent loss of quorum.
+This is for a survivor that cannot run. Otherwise use "limitd cluster recover".
 
 Stop all nodes first. Without --yes, this only shows what the data directory holds.
 Compare the survivors and recover exactly one: the one with the highest last_term

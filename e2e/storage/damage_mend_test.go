@@ -88,7 +88,7 @@ func TestTwoDamagedNodesOfThree(t *testing.T) {
 	if r, err := whole.Client.Throttle("wide", 999_999, 1, 3600, 1); err == nil {
 		t.Errorf("one node of three decided: %v", r)
 	}
-	if last := framework.Tail(damaged[0].Out.String(), 1); !strings.Contains(last, "`limitd recover`") {
+	if last := framework.Tail(damaged[0].Out.String(), 1); !strings.Contains(last, "`limitd cluster recover`") {
 		t.Errorf("the refusal does not speak of a recovery:\n%s", last)
 	}
 	whole.Terminate()

@@ -155,7 +155,7 @@ func otherGeneration(a string, of Identity, b string, bOf Identity) string {
 	if of.Generation > bOf.Generation {
 		a, of, b, bOf = b, bOf, a, of
 	}
-	return fmt.Sprintf("%s has cluster generation %d but %s has generation %d: the cluster was recovered without %s (limitd recover). %s",
+	return fmt.Sprintf("%s has cluster generation %d but %s has generation %d: the cluster was recovered without %s. %s",
 		a, of.Generation, b, bOf.Generation, a, compareFirst)
 }
 
