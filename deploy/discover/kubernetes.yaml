@@ -1,5 +1,5 @@
-# Three nodes without persistent volumes; see docs/kubernetes-deployment.md. It needs Kubernetes 1.30 or later, machines
-# in three zones, and a Secret named limitd with the keys cluster-secret and password.
+# Three nodes without persistent volumes; see docs/kubernetes-deployment.md. It needs Kubernetes 1.30 or
+# later, machines in three zones, and a Secret named limitd with the keys cluster-secret and password.
 apiVersion: v1
 kind: Service
 metadata:
@@ -39,12 +39,13 @@ spec:
       labels: {app: limitd}
     spec:
       automountServiceAccountToken: false
-      # The preStop hook, and 30 s to hand over the vote and stop.
-      terminationGracePeriodSeconds: 90
+      # 60 s for the preStop hook, 50 s for --stop-timeout, and 10 s to exit.
+      terminationGracePeriodSeconds: 120
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
-          minDomains: 3
+          # Leave out a zone whose machines are dead, so that the others can take its pod.
+          nodeTaintsPolicy: Honor
           whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels: {app: limitd}
@@ -58,12 +59,15 @@ spec:
       containers:
         - name: limitd
           image: registry.example.com/limitd:0.7.0
-          args: [serve, --discover=limitd-peers]
+          args: [serve, --discover=limitd-peers, --stop-timeout=50s]
           env:
             - {name: LIMITD_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            # Pods have this label from Kubernetes 1.35. Before that, replace the line: see "Zones" in the guide.
+            - {name: LIMITD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             - {name: LIMITD_CLUSTER_SECRET, valueFrom: {secretKeyRef: {name: limitd, key: cluster-secret}}}
             - {name: LIMITD_REQUIREPASS, valueFrom: {secretKeyRef: {name: limitd, key: password}}}
             # For subcommands in `kubectl exec`.
+            - {name: LIMITD_ADDR, value: 127.0.0.1}
             - {name: LIMITD_PASSWORD, valueFrom: {secretKeyRef: {name: limitd, key: password}}}
           readinessProbe:
             httpGet: {path: "/readyz?sticky", port: 8380}

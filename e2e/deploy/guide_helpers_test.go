@@ -46,7 +46,7 @@ type deployment struct {
 
 func newDeployment(t *testing.T) *deployment {
 	d := &deployment{LAN: netns.NewLAN(t)}
-	for _, page := range []string{"deploy", "operate", "clocks", "sizing", "backup"} {
+	for _, page := range []string{"deploy", "operate", "clocks", "sizing", "backup", "recovery"} {
 		d.page += framework.ReadText(t, "../../docs/"+page+".md")
 	}
 	for _, program := range []string{"bash", "curl", "nginx", "dpkg", "openssl", "redis-cli", "runuser", "setpriv"} {

@@ -94,17 +94,32 @@ mv scheduled.snapshot backup.snapshot`)
 	d.wantUsed("maintenance", total, total)
 	d.wantUsed("backup", before, after)
 
-	d.shell(`until limitd cluster transfer n2; do sleep 1; done
+	// While n2 still leads, it would begin to replace an empty node, and then list only one missing voter.
+	const loseTwoDisks = `until limitd cluster transfer n2; do sleep 1; done
 for h in n1 n3; do ssh root@$h.limitd.test 'systemctl stop limitd && rm -r /var/lib/limitd/data'; done
-for h in n1 n3; do ssh root@$h.limitd.test systemctl start limitd; done`)
-	d.section("Recover from a lost quorum")
+while limitd cluster status --json --addr n2.limitd.test | grep '"role": "leader"'; do sleep 1; done
+for h in n1 n3; do ssh root@$h.limitd.test systemctl start limitd; done`
+	const charge = `limitd cluster wait n1 n2 n3
+redis-cli --tls --cacert ca.crt -h n1.limitd.test -p 6380 CL.THROTTLE user:42 15 16 86400`
+	d.shell("survivor=$(ssh root@n2.limitd.test cat /var/lib/limitd.pid)")
+	d.shell(loseTwoDisks)
+	d.shell("until limitd cluster recover; do sleep 2; done") // it refuses for 30 s
+	d.section("Recover")
+	d.shell(charge)
+	d.shell("ssh root@n2.limitd.test kill -0 $survivor")
 	d.wantUsed("maintenance", total, total)
+
+	d.shell(loseTwoDisks)
+	d.section("If the survivor cannot run")
+	d.shell(charge)
+	d.wantUsed("maintenance", total, total)
+	d.skipTo("If no node has survived") // e2e/kubernetes runs the section before it
 
 	var left []int64
 	for _, r := range pages.ThrottleReplies(d.bash.Out.String()) {
 		left = append(left, r[2])
 	}
-	if fmt.Sprint(left) != "[15 14 13]" {
+	if fmt.Sprint(left) != "[15 14 13 12]" {
 		t.Errorf("redis-cli saw %v units left", left)
 	}
 	if rest := shellBlocks(d.page); len(rest) > 0 {

@@ -73,7 +73,8 @@ func startControlPlane() error {
 			" --tls-cert-file=api.crt --tls-private-key-file=api.key --token-auth-file=tokens --authorization-mode=RBAC"+
 			" --service-cluster-ip-range="+serviceCIDR+" --service-account-issuer=https://kubernetes.test"+
 			" --service-account-key-file=api.crt --service-account-signing-key-file=api.key"+
-			" --kubelet-preferred-address-types=InternalIP --feature-gates=SizeBasedListCostEstimate=false"),
+			" --kubelet-preferred-address-types=InternalIP --feature-gates=SizeBasedListCostEstimate=false"+
+			",PodTopologyLabelsAdmission=true"), // the default from Kubernetes 1.35
 	)
 	if err != nil {
 		return err

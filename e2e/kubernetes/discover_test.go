@@ -14,14 +14,15 @@ import (
 
 const discovering = "pods --selector app=limitd"
 
-// deployment is the Deployment of docs/kubernetes-deployment.md, under a load through the sidecar example.
+// deployment is the Deployment of docs/kubernetes-deployment.md, under a load through a proxy.
 type deployment struct {
 	*namespace
 	load   *load
 	leader string
+	voters map[string][]string // by zone
 }
 
-// appMachine is alone in its zone, so a node's pod could not leave it.
+// appMachine runs the sidecar example. It is alone in its zone.
 var appMachine = machines[2]
 
 func startDeployment(t *testing.T) *deployment {
@@ -43,9 +44,28 @@ func (d *deployment) pods() []string {
 		` -o go-template='{{range .items}}{{if not .metadata.deletionTimestamp}}{{.metadata.name}} {{end}}{{end}}'`))
 }
 
-// settle waits until three pods, none of them in gone, are the voters and the only running members.
-// No call may have failed, or been lost or repeated. It only reads from the cluster.
+// member is a row of `limitd cluster nodes`.
+type member struct{ ID, Role, Status, Zone string }
+
+func (d *deployment) members(pod string) (members []member, _ error) {
+	out, err := d.try("kubectl exec " + pod + " -- limitd cluster nodes --json")
+	if err != nil {
+		return nil, err
+	}
+	err = json.Unmarshal([]byte(out), &members)
+	return members, err
+}
+
+// settle is awaitPods after a step in which no call may have failed, or been lost or repeated.
 func (d *deployment) settle(step string, gone ...string) {
+	d.t.Helper()
+	d.awaitPods(step, gone...)
+	d.load.checkNoErrors(step)
+}
+
+// awaitPods waits until three pods, none of them in gone, are the voters and the only running members.
+// It only reads from the cluster.
+func (d *deployment) awaitPods(step string, gone ...string) {
 	d.t.Helper()
 	d.must(poll(4*time.Minute, func() error {
 		time.Sleep(3 * time.Second) // kubectl is expensive
@@ -53,14 +73,11 @@ func (d *deployment) settle(step string, gone ...string) {
 		if len(pods) != 3 || slices.ContainsFunc(pods, func(pod string) bool { return slices.Contains(gone, pod) }) {
 			return fmt.Errorf("%s: the pods are %v", step, pods)
 		}
-		out, err := d.try("kubectl exec " + pods[0] + " -- limitd cluster nodes --json --addr 127.0.0.1")
+		members, err := d.members(pods[0])
 		if err != nil {
 			return err
 		}
-		var members []struct{ ID, Role, Status string }
-		if err := json.Unmarshal([]byte(out), &members); err != nil {
-			return err
-		}
+		d.voters = map[string][]string{}
 		var voters []string
 		for _, m := range members {
 			if m.Role == "spare" && m.Status != "ok" {
@@ -73,6 +90,7 @@ func (d *deployment) settle(step string, gone ...string) {
 				d.leader = m.ID
 			}
 			voters = append(voters, m.ID)
+			d.voters[m.Zone] = append(d.voters[m.Zone], m.ID)
 		}
 		slices.Sort(voters)
 		if !slices.Equal(voters, pods) {
@@ -80,7 +98,6 @@ func (d *deployment) settle(step string, gone ...string) {
 		}
 		return nil
 	}))
-	d.load.checkNoErrors(step)
 }
 
 func TestDeploymentLosesAMachine(t *testing.T) {
@@ -94,17 +111,6 @@ func TestDeploymentLosesAMachine(t *testing.T) {
 		d.must(dead.awaitReady())
 	})
 	d.settle(fmt.Sprintf("loss of a machine (the leader's: %v)", victim == d.leader), victim)
-}
-
-func TestDeploymentStartsFromASavedState(t *testing.T) {
-	t.Parallel()
-	ns := newNamespace(t)
-	ns.follow("Start the Deployment", "create secret")
-	const take = "kubectl exec deployment/limitd -- limitd take k 9/365d --json --addr 127.0.0.1 --id "
-	ns.await(take+"first", `"remaining": 8,`)
-	ns.sh("POD=deployment/limitd\n" + ns.block("Start the Deployment", "sh", "snapshot save"))
-	ns.want(ns.follow("Start the Deployment", "--replicas 0"), "the cluster has started")
-	ns.await(take+"second", `"remaining": 7,`)
 }
 
 func TestDeploymentReplacesPods(t *testing.T) {

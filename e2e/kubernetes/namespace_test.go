@@ -123,11 +123,11 @@ func (ns *namespace) want(out string, patterns ...string) {
 	}
 }
 
-// await repeats a script until it succeeds and its output matches.
-func (ns *namespace) await(script, pattern string) {
+// await repeats a script until it succeeds and its output matches, and returns that output.
+func (ns *namespace) await(script, pattern string) (out string) {
 	ns.t.Helper()
-	ns.must(poll(3*time.Minute, func() error {
-		out, err := ns.try(script)
+	ns.must(poll(3*time.Minute, func() (err error) {
+		out, err = ns.try(script)
 		if err == nil && !regexp.MustCompile(pattern).MatchString(out) {
 			err = fmt.Errorf("%s: want %q in:\n%s", script, pattern, out)
 		}
@@ -136,6 +136,7 @@ func (ns *namespace) await(script, pattern string) {
 		}
 		return err
 	}))
+	return out
 }
 
 // refused checks that a script fails for the given reasons, and changes nothing that pods run with.

@@ -108,9 +108,7 @@ func TestVolumesWithoutRelease(t *testing.T) {
 	allowLoss()
 	ns.sh("kubectl delete pvc data-limitd-0 data-limitd-2 --wait=false\nkubectl delete pod limitd-0 limitd-2")
 	ns.await("kubectl exec limitd-1 -- limitd cluster nodes", "Keep the data of limitd-1:")
-	for _, step := range []string{"delete statefulset", "limitd recover", "recreate"} {
-		ns.sh(functions + ns.block("Recover from a lost quorum", "sh", step))
-	}
+	ns.sh(functions + ns.block("On Kubernetes", "sh", "idle"))
 	ns.awaitVoters(3)
 	load.check("recovery", outage)
 	ns.want(ns.sh("kubectl exec limitd-0 -- limitd cluster status --json"), `"writes_entry": 6`)

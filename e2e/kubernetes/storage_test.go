@@ -37,6 +37,35 @@ func (ns *namespace) cutOff(pod string) (reconnect func()) {
 	return func() { ns.sh(iptables + "-F INPUT") }
 }
 
+func (ns *namespace) recoverCommand(pod, lost string) string {
+	return "POD=" + pod + " LOST=" + lost + "\n" + ns.block("On Kubernetes", "sh", "--lost")
+}
+
+// recoverFrom follows the guide for a lost quorum in a pod, and returns the explanation that it printed.
+func (ns *namespace) recoverFrom(pod string) (plan string) {
+	ns.t.Helper()
+	ask := "POD=" + pod + "\n" + ns.block("On Kubernetes", "sh", "cluster recover\n")
+	lost := regexp.MustCompile(`--lost (\S+) --yes`)
+	plan = ns.await(ask, lost.String())
+	ns.want(ns.sh(ns.recoverCommand(pod, lost.FindStringSubmatch(plan)[1])), "serves again")
+	return plan
+}
+
+// lifeOf returns a text that changes when a pod's container restarts, or its readiness changes.
+func (ns *namespace) lifeOf(pod string) string {
+	ns.t.Helper()
+	const ready = `.status.conditions[?(@.type=="Ready")]`
+	return ns.field("pod "+pod, ".status.containerStatuses[*].containerID} {"+ready+".status} {"+ready+".lastTransitionTime")
+}
+
+// wantUndisturbed checks that a pod has been running and ready ever since lifeOf returned before.
+func (ns *namespace) wantUndisturbed(pod, before string) {
+	ns.t.Helper()
+	if now := ns.lifeOf(pod); now != before || !strings.Contains(now, " True ") {
+		ns.t.Errorf("%s has restarted or was not ready: it went from %q to %q", pod, before, now)
+	}
+}
+
 func (ns *namespace) createBackupClaim() {
 	ns.write("claim.yaml", `{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "limitd-backups"},
 "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}`)
@@ -81,13 +110,14 @@ func TestVolumes(t *testing.T) {
 	load.check("replacement of a volume", maxGap)
 
 	const members = "kubectl exec limitd-1 -- limitd cluster nodes"
-	stop := ns.withFunctions(ns.block("Recover from a lost quorum", "sh", "delete statefulset"))
-	recovery := ns.withFunctions(ns.block("Recover from a lost quorum", "sh", "limitd recover"))
-	ns.refused(stop, "Quorum: yes")
+	recovery := ns.recoverCommand("limitd-1", "limitd-0,limitd-2")
+	offline := ns.withFunctions(ns.block("On Kubernetes", "sh", "idle"))
+	ns.want(ns.sh(members), `(?m)^limitd-1 .* `+ns.machineOf("limitd-1").zone()+`$`)
+	ns.refused(recovery, "has a leader")
+	ns.refused(offline, "Quorum: yes")
 	reconnect := ns.cutOff("limitd-1")
 	ns.await(members, "Quorum: no")
-	ns.refused(stop, "Quorum: no")
-	ns.refused(recovery, "in use|lock")
+	ns.refused(offline, "Quorum: yes")
 	ns.refused(ns.block("Replace a volume", "sh"), "Quorum: no")
 	reconnect()
 	ns.awaitVoters(3)
@@ -96,19 +126,19 @@ func TestVolumes(t *testing.T) {
 	allowLoss := load.mark()
 	load.check("before the loss of two volumes", outage) // the survivor has the marked calls by now
 	allowLoss()
+	life := ns.lifeOf("limitd-1")
 	ns.sh("kubectl delete pvc data-limitd-0 data-limitd-2 --wait=false\nkubectl delete pod limitd-0 limitd-2")
-	ns.await(members, "Keep the data of limitd-1: .*limitd recover")
+	ns.await(members, "Keep the data of limitd-1: .*limitd cluster recover")
 	// The survivor stays in the Service, so that on_error can answer. The empty pods do not enter it.
 	ns.want(ns.sh("kubectl get pods "+nodes), `limitd-0 +0/1`, `limitd-1 +1/1`, `limitd-2 +0/1`)
 	ns.refused(upgrade+typo, "levle")
-	ns.refused(stop, notDeployed)
+	ns.refused(offline, notDeployed)
 	ns.want(ns.sh(ns.rollBack(ns.deployedRevision())), "warning: .*quorum") // the check does not block the repair
-	ns.sh(stop)
-	ns.sh(recovery)
-	ns.refused(recovery, "already the only voter")
-	ns.sh(ns.withFunctions(ns.block("Recover from a lost quorum", "sh", "recreate")))
+	ns.recoverFrom("limitd-1")
 	ns.awaitVoters(3)
+	ns.refused(recovery, "has a leader")
 	load.check("recovery", outage)
+	ns.wantUndisturbed("limitd-1", life)
 }
 
 func TestRestore(t *testing.T) {

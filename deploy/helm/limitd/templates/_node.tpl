@@ -35,6 +35,9 @@ spec:
         - name: POD_NAME
           valueFrom:
             fieldRef: {fieldPath: metadata.name}
+        - name: LIMITD_ZONE # empty before Kubernetes 1.35
+          valueFrom:
+            fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
         - name: LIMITD_PEERS
           valueFrom:
             configMapKeyRef: {name: {{ $name }}, key: peers}
