@@ -43,6 +43,10 @@ func planRecovery(nodes []*peerStatus) (plan recoveryPlan, _ error) {
 			return plan, fmt.Errorf("%s and %s have different histories, as after an earlier recovery: compare them with `limitd cluster nodes`", s.nodeID(), best.nodeID())
 		}
 	}
+	// A leader anywhere comes before another node's advice to try again later.
+	if i := slices.IndexFunc(withData, func(s *peerStatus) bool { return s.Current }); i >= 0 {
+		return plan, withData[i].checkStranded()
+	}
 	for _, s := range withData {
 		if err := s.checkStranded(); err != nil {
 			return plan, err

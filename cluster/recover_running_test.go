@@ -39,6 +39,17 @@ func (o owners) obey(t *testing.T, tn *testNode) {
 	tn.cluster.start(tn)
 }
 
+func TestRecoveryReportsALeaderBeforeARecentStart(t *testing.T) {
+	var started, following peerStatus
+	started.RaftID, following.RaftID = "n1-00000001", "n2-00000002"
+	started.ClusterID, following.ClusterID = "c", "c"
+	started.Stranded = new(time.Second)
+	following.Current = true
+	if _, err := planRecovery([]*peerStatus{&started, &following}); err == nil || !strings.Contains(err.Error(), "n2 has a leader") {
+		t.Fatalf("got %v, want the node that has a leader", err)
+	}
+}
+
 func TestRunningSurvivorsRecoverFromTheNewestLog(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
@@ -51,6 +62,7 @@ func TestRunningSurvivorsRecoverFromTheNewestLog(t *testing.T) {
 				t.Fatalf("with %v lost: %v, want %q", lost, err, reason)
 			}
 		}
+		eventually(t, "the spare to have a leader", func() bool { return spare.ownStatus().Current })
 		refuses(spare, "has a leader", "n2", "n3")
 		behind.Close()
 		put(t, f.leader(behind), "late")
