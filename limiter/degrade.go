@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"limitd/internal/store/data"
+	"limitd/internal/store/script"
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
 )
@@ -27,6 +29,25 @@ func (l *Limiter) degrade(calls []Call) {
 		select {
 		case l.orphans <- cancel:
 		default:
+		}
+	}
+}
+
+// answerScriptLoads answers SCRIPT LOAD in an outage, as if the script were then evicted. Libraries load it
+// again after NOSCRIPT, but some never recover from an error at their start, and then limit nothing.
+func (l *Limiter) answerScriptLoads(chunk *Chunk, calls []Call) {
+	for i := range calls {
+		c := &calls[i]
+		if !call.Unanswered(c) || !call.IsCommand(c, CommandScriptLoad) || !call.Runnable(c) {
+			continue
+		}
+		if l.cfg.NoScripts || !l.sender.InOutage(chunk.Attempt) {
+			return
+		}
+		call.SetError(c, nil)
+		c.Body.Reply = data.Bulk([]byte(script.SHA(c.Body.Args[1])))
+		if _, err := script.Compile(c.Body.Args[1]); err != nil {
+			c.Body.Reply = data.Error(err.Error())
 		}
 	}
 }

@@ -136,6 +136,7 @@ func (l *Limiter) answer(c *Chunk) {
 	forward.NoteDoubts(c.Receipts, c.Calls[n:])
 	if !c.retried() {
 		l.degrade(c.Calls)
+		l.answerScriptLoads(c, c.Calls[n:])
 	}
 }
 

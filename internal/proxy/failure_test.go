@@ -283,3 +283,17 @@ func TestStopAnswersWhatWasRead(t *testing.T) {
 	busy.expect(":1", "EOF")
 	<-stopped
 }
+
+// rate-limit-redis loads its scripts once, and again only after NOSCRIPT.
+func TestLibraryThatStartsInAnOutageGetsItsScriptsHash(t *testing.T) {
+	const sha = "63143b6f8007b98c53ca2149822777b3566f9241"
+	r := newRig(t, shortTimeout)
+	c := r.dial(r.addr)
+	r.DownFor.Store(int64(time.Second))
+	r.Down.Store(true)
+	c.do("SCRIPT LOAD return", sha)
+	c.do("SCRIPT LOAD end", "-ERR")
+	c.do("EVALSHA "+sha+" 0", "-CLUSTERDOWN")
+	r.Down.Store(false)
+	c.do("EVALSHA "+sha+" 0", "-NOSCRIPT")
+}

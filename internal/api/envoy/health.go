@@ -13,12 +13,14 @@ import (
 // health reports the node's readiness. It needs no login.
 type health struct {
 	pb.UnimplementedHealthServer
-	ready func() error
+	ready    func() error
+	wasReady func() bool // for the service "sticky", which is like /readyz?sticky
 }
 
 func (h health) status(service string) pb.HealthCheckResponse_ServingStatus {
 	switch {
-	case service != "" && service != "ratelimit" && service != rls.RateLimitService_ServiceDesc.ServiceName:
+	case service == "sticky" && h.wasReady():
+	case service != "" && service != "sticky" && service != "ratelimit" && service != rls.RateLimitService_ServiceDesc.ServiceName:
 		return pb.HealthCheckResponse_SERVICE_UNKNOWN
 	case h.ready() != nil:
 		return pb.HealthCheckResponse_NOT_SERVING

@@ -94,7 +94,7 @@ func New(cfg Config) *Server {
 	}
 	s.grpc = grpc.NewServer(options...)
 	rls.RegisterRateLimitServiceServer(s.grpc, s)
-	grpc_health_v1.RegisterHealthServer(s.grpc, health{ready: cfg.Ready})
+	grpc_health_v1.RegisterHealthServer(s.grpc, health{ready: cfg.Ready, wasReady: func() bool { return cfg.Service.Status().WasReady }})
 	reflection.Register(s.grpc)
 	return s
 }
