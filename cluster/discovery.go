@@ -84,7 +84,7 @@ func (ms *membership) askNeighbours(lost ...string) (found neighbours) {
 	for range addrs {
 		a := <-answers
 		if a.err != nil {
-			if host, _, _ := net.SplitHostPort(a.member.Peer); !slices.Contains(lost, host) && !slices.Contains(lost, a.member.Peer) {
+			if refusedByNode(a.err) || !isNamed(lost, a.member.Peer) {
 				found.failures = append(found.failures, a.err.Error())
 			}
 		} else if a.status.RaftID != ms.replica.raftID {
@@ -95,6 +95,12 @@ func (ms *membership) askNeighbours(lost ...string) (found neighbours) {
 	slices.SortFunc(found.nodes, byRaftID)
 	found.nodes = slices.CompactFunc(found.nodes, func(a, b *peerStatus) bool { return a.RaftID == b.RaftID })
 	return found
+}
+
+// isNamed reports whether a list has an item or, if that is an address, its host.
+func isNamed(list []string, item string) bool {
+	host, _, err := net.SplitHostPort(item)
+	return slices.Contains(list, item) || (err == nil && slices.Contains(list, host))
 }
 
 func byRaftID(a, b *peerStatus) int { return strings.Compare(a.RaftID, b.RaftID) }

@@ -39,8 +39,7 @@ func AskFormerMembers(ctx context.Context, s Survey, cfg Config) []FormerMember 
 	for range names {
 		a := <-answers
 		m := FormerMember{ID: names[a.member.Peer], Peer: a.member.Peer, Err: a.err}
-		_, refusal := errors.AsType[*peer.Refusal](a.err)
-		m.Refused = refusal || errors.Is(a.err, peertls.ErrUntrusted) || errors.Is(a.err, peer.ErrNoTLS)
+		m.Refused = refusedByNode(a.err) || errors.Is(a.err, peer.ErrNoTLS)
 		if a.status != nil {
 			m.HasData, m.HasLeader = a.status.ClusterID != "", a.status.Current
 		}
@@ -50,4 +49,11 @@ func AskFormerMembers(ctx context.Context, s Survey, cfg Config) []FormerMember 
 	}
 	slices.SortFunc(members, func(a, b FormerMember) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Peer, b.Peer)) })
 	return members
+}
+
+// refusedByNode reports whether a call has failed although a node runs at the address. peer.ErrNoTLS
+// does not show that, because a load balancer without a target closes connections too.
+func refusedByNode(err error) bool {
+	_, refusal := errors.AsType[*peer.Refusal](err)
+	return refusal || errors.Is(err, peertls.ErrUntrusted)
 }

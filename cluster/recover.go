@@ -25,7 +25,8 @@ const (
 
 // Restart is a node's request to be closed and opened again.
 type Restart struct {
-	Recover bool     `json:"recover,omitempty"` // call [Recover] in between; otherwise the node opens empty
+	Recover bool     `json:"recover,omitempty"` // call [Recover] in between
+	Discard bool     `json:"discard,omitempty"` // the node will open empty
 	Joins   []Change `json:"joins,omitempty"`   // to make afterwards, for members that may not join by themselves
 }
 
@@ -41,7 +42,7 @@ func (n *Node) PlanRecovery() (RecoveryPlan, error) {
 	return plan.RecoveryPlan, err
 }
 
-// Recover starts a recovery, and does not wait for its end. lost must name the voters that do not answer.
+// Recover starts a recovery, and does not wait for its end. lost must have all of the plan's Lost.
 func (n *Node) Recover(lost []string) (RecoveryPlan, error) {
 	plan, err := planRecovery(n.askEveryone())
 	if err == nil {
@@ -51,7 +52,7 @@ func (n *Node) Recover(lost []string) (RecoveryPlan, error) {
 		return RecoveryPlan{}, err
 	}
 	order := Restart{Recover: true}
-	for _, s := range plan.rejoining {
+	for _, s := range plan.discard {
 		if n.cfg.Discover == nil {
 			order.Joins = append(order.Joins, Change{Op: ChangeJoin, ID: s.nodeID(), Peer: s.Peer, NonVoter: s.NonVoter})
 		}
@@ -59,18 +60,19 @@ func (n *Node) Recover(lost []string) (RecoveryPlan, error) {
 
 	n.directing.Add(1)
 	defer n.directing.Add(-1)
-	for _, s := range plan.rejoining {
-		if err := n.orderRestart(s, Restart{}); err != nil {
-			return RecoveryPlan{}, fmt.Errorf("%w; %s still has its data, so run the command again", err, plan.Survivor)
+	for _, s := range plan.discard {
+		if err := n.orderRestart(s, Restart{Discard: true}); err != nil {
+			return RecoveryPlan{}, fmt.Errorf("%w; %s still has its data, so run the command again, first without --yes", err, plan.Survivor)
 		}
 	}
-	return plan.RecoveryPlan, n.orderRestart(plan.survivor, order)
+	return plan.RecoveryPlan, n.orderRestart(plan.keeps, order)
 }
 
 // askEveryone returns the statuses of this node, the listed and discovered ones, and all members that those know.
-func (n *Node) askEveryone() []*peerStatus {
+// failures has the error of each address that gave none.
+func (n *Node) askEveryone() (nodes []*peerStatus, failures map[string]error) {
 	_ = n.peers.resolve() // the members' addresses may do
-	nodes := []*peerStatus{new(n.ownStatus())}
+	nodes, failures = []*peerStatus{new(n.ownStatus())}, map[string]error{}
 	asked := map[string]bool{n.cfg.self().Peer: true}
 	known := n.peers.discovered()
 	for _, m := range n.peers.roster() {
@@ -86,16 +88,19 @@ func (n *Node) askEveryone() []*peerStatus {
 		}
 		if len(addrs) == 0 {
 			slices.SortFunc(nodes, byRaftID)
-			return slices.CompactFunc(nodes, func(a, b *peerStatus) bool { return a.RaftID == b.RaftID })
+			return slices.CompactFunc(nodes, func(a, b *peerStatus) bool { return a.RaftID == b.RaftID }), failures
 		}
 		ctx, cancel := n.life.timeout(askTimeout(n.cfg.Heartbeat))
 		answers := askAsStranger(ctx, n.peers.port, addrs, askTimeout(n.cfg.Heartbeat))
 		for range addrs {
-			if s := (<-answers).status; s != nil {
-				nodes = append(nodes, s)
-				for _, member := range s.Servers {
-					known = append(known, member.Peer)
-				}
+			a := <-answers
+			if a.err != nil {
+				failures[a.member.Peer] = a.err
+				continue
+			}
+			nodes = append(nodes, a.status)
+			for _, member := range a.status.Servers {
+				known = append(known, member.Peer)
 			}
 		}
 		cancel()
@@ -168,7 +173,7 @@ func (n *Node) rejoinIfAway() bool {
 	if n.cfg.Discover == nil || (n.wasReady.Load() && n.Leaderless() < awayAfter) {
 		return false
 	}
-	return n.restarting.Load() || n.restart(Restart{}, "this node was removed while it was away") == nil
+	return n.restarting.Load() || n.restart(Restart{Discard: true}, "this node was removed while it was away") == nil
 }
 
 // restart succeeds only once, so a node is never both recovered and discarded.
@@ -179,7 +184,7 @@ func (n *Node) restart(r Restart, reason string) error {
 	if n.restarting.Swap(true) {
 		return fmt.Errorf("%s is already restarting for another recovery", n.cfg.ID)
 	}
-	if !r.Recover {
+	if r.Discard {
 		if err := recovery.MarkDiscarded(n.cfg.DataDir, reason); err != nil {
 			n.restarting.Store(false)
 			return fmt.Errorf("%s cannot give up its data: %w", n.cfg.ID, err)

@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
 )
 
 // recoverAfter is for how long no node may have known a leader before a recovery.
@@ -19,20 +20,23 @@ type RecoveryPlan struct {
 	Survivor   string // becomes the only voter
 	Generation uint64 // of the recovered cluster
 	Rejoining  []string
-	Lost       []string // the voters that do not answer with their data
-	Absent     []string // the other members that do not
+
+	// Lost has all members that do not answer with their data, and the other addresses that are silent. The
+	// survivor may have been cut off, and any of those may have got a vote since.
+	Lost    []string
+	Emptied []string // those of Lost whose name an empty node now has, at the same address
 }
 
-// recoveryPlan is a plan with the statuses from which it was made.
-type recoveryPlan struct {
+// recoverySteps is a plan with the nodes that get its orders.
+type recoverySteps struct {
 	RecoveryPlan
-	survivor  *peerStatus
-	rejoining []*peerStatus
+	keeps   *peerStatus
+	discard []*peerStatus
 }
 
-// planRecovery judges the statuses of all nodes that answer. The same statuses give the same survivor
-// on any node, so two commands at once cannot discard each other's.
-func planRecovery(nodes []*peerStatus) (plan recoveryPlan, _ error) {
+// planRecovery judges the statuses of all nodes that answer, and the errors of the other addresses. The same
+// statuses give the same survivor on any node, so two commands at once cannot discard each other's.
+func planRecovery(nodes []*peerStatus, failures map[string]error) (plan recoverySteps, _ error) {
 	withData := slices.DeleteFunc(slices.Clone(nodes), func(s *peerStatus) bool { return s.Empty || s.ClusterID == "" })
 	if len(withData) == 0 {
 		return plan, errors.New("no node that answers has a cluster's data: give a survivor's address, or restore a backup")
@@ -53,33 +57,64 @@ func planRecovery(nodes []*peerStatus) (plan recoveryPlan, _ error) {
 		}
 	}
 
-	plan.survivor = best
+	if best.DiskLow {
+		return plan, fmt.Errorf("%s has the newest data, but no disk space for a second copy: free some, or save its state with `limitd snapshot save --output FILE` and restore that", best.nodeID())
+	}
+
+	plan.keeps = best
 	plan.Survivor, plan.Generation = best.nodeID(), best.Generation+1
 	for _, s := range nodes {
 		if listed, _ := best.lists(s.RaftID); s != best && (listed || !s.Empty) {
-			plan.rejoining = append(plan.rejoining, s)
+			plan.discard = append(plan.discard, s)
 			plan.Rejoining = append(plan.Rejoining, s.nodeID())
 		}
 	}
+	err := plan.findLost(best, nodes, failures)
+	return plan, err
+}
+
+func (plan *RecoveryPlan) findLost(best *peerStatus, nodes []*peerStatus, failures map[string]error) error {
+	runningVoters := 0
 	for _, member := range best.Servers {
-		switch {
-		case slices.ContainsFunc(nodes, func(s *peerStatus) bool { return s.RaftID == member.RaftID }):
-		case member.Voter:
-			plan.Lost = append(plan.Lost, datadir.NodeID(member.RaftID))
-		default:
-			plan.Absent = append(plan.Absent, datadir.NodeID(member.RaftID))
+		if slices.ContainsFunc(nodes, func(s *peerStatus) bool { return s.RaftID == member.RaftID }) {
+			if member.Voter {
+				runningVoters++
+			}
+			continue
+		}
+		id := datadir.NodeID(member.RaftID)
+		plan.Lost = append(plan.Lost, id)
+		if slices.ContainsFunc(nodes, func(s *peerStatus) bool { return s.nodeID() == id && s.Peer == member.Peer }) {
+			plan.Emptied = append(plan.Emptied, id)
 		}
 	}
-	if all := len(voters(best.configuration())); all-len(plan.Lost) > all/2 {
-		return plan, errors.New("a majority of the voters is running, so no recovery is needed: see `limitd cluster nodes`")
+	if runningVoters > len(voters(best.configuration()))/2 {
+		return errors.New("a majority of the voters is running, so no recovery is needed: see `limitd cluster nodes`")
 	}
-	return plan, nil
+	for _, addr := range slices.Sorted(maps.Keys(failures)) {
+		ofMember := slices.ContainsFunc(best.Servers, func(s peerServer) bool { return s.Peer == addr })
+		if err := failures[addr]; refusedByNode(err) || (ofMember && errors.Is(err, peer.ErrNoTLS)) {
+			return fmt.Errorf("a node runs at %s and may be serving, but cannot be asked: compare the nodes' cluster secrets or certificates (%w)", addr, err)
+		}
+		if !ofMember {
+			plan.Lost = append(plan.Lost, addr)
+		}
+	}
+	return nil
 }
 
 // compareSurvivors orders nodes by their logs. Of equal ones, a regional node is the last choice.
 func compareSurvivors(a, b *peerStatus) int {
-	mayVote := map[bool]int{false: 1}
-	return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex), mayVote[a.NonVoter]-mayVote[b.NonVoter], byRaftID(b, a))
+	byLog := cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex))
+	switch {
+	case byLog != 0:
+		return byLog
+	case a.NonVoter == b.NonVoter:
+		return byRaftID(b, a)
+	case a.NonVoter:
+		return -1
+	}
+	return 1
 }
 
 func (s *peerStatus) nodeID() string { return datadir.NodeID(s.RaftID) }
@@ -100,16 +135,17 @@ func (s *peerStatus) checkStranded() error {
 	return nil
 }
 
-// checkLost returns an error unless the operator has named each lost voter, and no node that answers.
+// checkLost returns an error unless the operator has named all that is lost, and no survivor. Further
+// names are harmless: the address of a destroyed node may have left DNS since the plan.
 func (plan *RecoveryPlan) checkLost(named []string) error {
 	for _, id := range named {
-		if !slices.Contains(plan.Lost, id) && !slices.Contains(plan.Absent, id) {
-			return fmt.Errorf("%.64q is not a missing member; the missing voters are %s", id, strings.Join(plan.Lost, ","))
+		if id == plan.Survivor || slices.Contains(plan.Rejoining, id) {
+			return fmt.Errorf("%s is not lost, but answers with its data: run the command without --yes", id)
 		}
 	}
-	for _, id := range plan.Lost {
-		if !slices.Contains(named, id) {
-			return fmt.Errorf("the voter %s does not answer, and may only be cut off: destroy it, and then name it in --lost", id)
+	for _, item := range plan.Lost {
+		if !isNamed(named, item) {
+			return fmt.Errorf("%s is missing too, and not in --lost: run the command without --yes", item)
 		}
 	}
 	return nil

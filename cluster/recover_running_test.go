@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
+	"limitd/internal/base/peertls"
 )
 
 // owners holds the requests of the nodes that can restart.
@@ -45,7 +47,7 @@ func TestRecoveryReportsALeaderBeforeARecentStart(t *testing.T) {
 	started.ClusterID, following.ClusterID = "c", "c"
 	started.Stranded = new(time.Second)
 	following.Current = true
-	if _, err := planRecovery([]*peerStatus{&started, &following}); err == nil || !strings.Contains(err.Error(), "n2 has a leader") {
+	if _, err := planRecovery([]*peerStatus{&started, &following}, nil); err == nil || !strings.Contains(err.Error(), "n2 has a leader") {
 		t.Fatalf("got %v, want the node that has a leader", err)
 	}
 }
@@ -75,8 +77,8 @@ func TestRunningSurvivorsRecoverFromTheNewestLog(t *testing.T) {
 		time.Sleep(recoverAfter - 5*time.Second)
 		refuses(waiting, "try again in", "n2", "n3")
 		time.Sleep(10 * time.Second)
-		refuses(waiting, "n3 does not answer", "n2")
-		refuses(waiting, `"n1" is not a missing member`, "n1", "n2", "n3")
+		refuses(waiting, "n3 is missing too", "n2")
+		refuses(waiting, "n1 is not lost", "n1", "n2", "n3")
 
 		plan, err := waiting.Recover([]string{"n3", "n2"})
 		if err != nil || plan.Survivor != spare.cfg.ID || !slices.Equal(plan.Rejoining, []string{"n1"}) {
@@ -114,6 +116,7 @@ func TestRecoveryPlans(t *testing.T) {
 		"a stopping node":    {func(a, _ *peerStatus) { a.Stopping = true }, "a is stopping"},
 		"a second recovery":  {func(_, b *peerStatus) { b.Generation++ }, "different histories"},
 		"a running majority": {func(a, _ *peerStatus) { a.Servers = a.Servers[:3] }, "no recovery is needed"},
+		"a full disk":        {func(a, _ *peerStatus) { a.DiskLow = true }, "no disk space"},
 		"no data":            {func(a, b *peerStatus) { a.Empty, b.Empty = true, true }, "restore a backup"},
 	} {
 		a := peerStatus{RaftID: "a-00000001", ClusterID: "c", Stranded: new(time.Minute)}
@@ -123,13 +126,38 @@ func TestRecoveryPlans(t *testing.T) {
 		b := a
 		b.RaftID = "b-00000001"
 		tc.change(&a, &b)
-		plan, err := planRecovery([]*peerStatus{&b, &a})
+		plan, err := planRecovery([]*peerStatus{&b, &a}, nil)
 		got := "survivor " + plan.Survivor
 		if err != nil {
 			got = err.Error()
 		}
 		if !strings.Contains(got, tc.want) {
 			t.Errorf("%s: %s", name, got)
+		}
+	}
+}
+
+// The nodes that the survivor cannot reach may have given their votes to a spare, or to a node that it has never heard of.
+func TestRecoveryNeedsEverySilentNodeNamed(t *testing.T) {
+	survivor := &peerStatus{RaftID: "a-00000001", ClusterID: "c", Stranded: new(time.Minute)}
+	for _, id := range []string{"a", "b", "c", "spare"} {
+		survivor.Servers = append(survivor.Servers, peerServer{RaftID: id + "-00000001", Peer: id + ":1", Voter: id != "spare"})
+	}
+	nodes := []*peerStatus{survivor, {RaftID: "b-00000002", Peer: "b:1", Empty: true}}
+	failures := map[string]error{"c:1": peer.ErrNoAnswer, "spare:1": peer.ErrNoAnswer, "new:1": peer.ErrNoTLS}
+	plan, err := planRecovery(nodes, failures)
+	if err != nil || !slices.Equal(plan.Emptied, []string{"b"}) {
+		t.Fatalf("%+v, %v", plan, err)
+	}
+	for named, ok := range map[string]bool{"b c spare": false, "b c new:1": false, "b c spare new:1": true, "b c spare new gone:1": true} {
+		if err := plan.checkLost(strings.Fields(named)); (err == nil) != ok {
+			t.Errorf("%s: %v", named, err)
+		}
+	}
+	for _, refusal := range []error{peertls.ErrUntrusted, peer.ErrNoTLS} {
+		failures["c:1"] = refusal
+		if _, err := planRecovery(nodes, failures); err == nil {
+			t.Errorf("a voter counts as lost after %q", refusal)
 		}
 	}
 }

@@ -68,5 +68,5 @@ func clusterRecover(c *client, dst []byte, args [][]byte) []byte {
 	dst = appendIntPair(dst, "generation", int64(plan.Generation))
 	dst = appendPair(dst, "rejoining", strings.Join(plan.Rejoining, ","))
 	dst = appendPair(dst, "lost", strings.Join(plan.Lost, ","))
-	return appendPair(dst, "absent", strings.Join(plan.Absent, ","))
+	return appendPair(dst, "emptied", strings.Join(plan.Emptied, ","))
 }

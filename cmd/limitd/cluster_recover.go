@@ -24,8 +24,8 @@ func newClusterRecover(c *remote) *cobra.Command {
 the newest data becomes the only voter. The others move their data aside and join it,
 as do the nodes that wait with --discover or --peers.
 
-Without --yes, the command changes nothing. It names the voters that you must destroy
-first, and prints the command to run afterwards. Voters that are only cut off would go
+Without --yes, the command changes nothing. It names the nodes that you must destroy
+first, and prints the command to run afterwards. Nodes that are only cut off would go
 on as a second cluster.
 
 It refuses if any node has known a leader within 30s. For a survivor that cannot run,
@@ -38,7 +38,7 @@ see "limitd recover --help".`,
 				return fmt.Errorf("--timeout %v: must be positive", timeout)
 			}
 			if yes && len(lost) == 0 {
-				return errors.New("--yes needs --lost: run the command without --yes to see the missing voters")
+				return errors.New("--yes needs --lost: run the command without --yes to see the missing nodes")
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
@@ -68,7 +68,7 @@ see "limitd recover --help".`,
 			return err
 		},
 	}
-	cmd.Flags().StringSliceVar(&lost, "lost", nil, "`IDS` of the missing voters, which you have destroyed, separated by commas")
+	cmd.Flags().StringSliceVar(&lost, "lost", nil, "`IDS` and addresses of the missing nodes, which you have destroyed, separated by commas")
 	cmd.Flags().BoolVar(&yes, "yes", false, "recover, instead of only explaining")
 	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "stop waiting after `DURATION`, with exit code 2")
 	return cmd
@@ -94,14 +94,15 @@ func explainRecovery(out io.Writer, plan object, flags *pflag.FlagSet) {
 	if ids := plan.text("rejoining"); ids != "" {
 		fmt.Fprintf(out, "These nodes would move their data aside and join it: %s\n", ids)
 	}
-	fmt.Fprintf(out, "\nMissing voters: %s\n", plan.text("lost"))
-	if ids := plan.text("absent"); ids != "" {
-		fmt.Fprintf(out, "Other missing members: %s\n", ids)
+	fmt.Fprintf(out, "\nMissing nodes: %s\n", plan.text("lost"))
+	if ids := plan.text("emptied"); ids != "" {
+		fmt.Fprintf(out, "Of those, these run again without their data, and can stay: %s\n", ids)
 	}
 	fmt.Fprintf(out, `
 Nothing was changed. If the voters can return with their disks, start them instead.
-Otherwise destroy all missing nodes. If they are only cut off, they would go on as a
-second cluster, and both would admit the full limits. Then run:
+Otherwise destroy every node that does not answer, including replacements that have
+started since. If they are only cut off, they would go on as a second cluster, and
+both would admit the full limits. Then run:
 
   limitd cluster recover%s --lost %s --yes
 `, connectionFlags(flags), plan.text("lost"))

@@ -41,7 +41,7 @@ Resources:
           Image: !Ref Image
           Command: [proxy, --addr, !Ref Address]
           MemoryReservation: 64
-          RestartPolicy: {Enabled: true}
+          RestartPolicy: {Enabled: true, RestartAttemptPeriod: 60}
           LogConfiguration:
             LogDriver: awslogs
             Options:

@@ -48,7 +48,7 @@ func TestClusterRecoverKeepsTheSurvivorsRunning(t *testing.T) {
 	nodes[1].Kill()
 	nodes[2].Kill()
 	serve(4)
-	explained := await(4, "Missing voters: n1,n2", "cluster", "recover", "--timeout", "1m")
+	explained := await(4, "Missing nodes: n1,n2", "cluster", "recover", "--timeout", "1m")
 	command := strings.Fields(regexp.MustCompile(`cluster recover .*`).FindString(explained))
 	if out, stderr, code := framework.RunCLI(t, command...); code != 0 {
 		t.Fatalf("%q: %s%s", command, out, stderr)

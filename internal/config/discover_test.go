@@ -49,3 +49,11 @@ func TestDiscoverySettings(t *testing.T) {
 		}
 	}
 }
+
+func TestRevertKeepsTheOtherChanges(t *testing.T) {
+	next := Default()
+	next.Peers.Voters, next.RequirePass = 5, "new"
+	if got := Revert(next, Default(), []string{"peers.voters", "node.resp"}); got.Peers.Voters != 0 || got.RequirePass != "new" {
+		t.Errorf("%+v", got)
+	}
+}

@@ -100,6 +100,16 @@ func Changed(old Config, oldSelf Node, next Config, nextSelf Node) (keys []strin
 	return keys
 }
 
+// Revert returns next with the nodes of old, and with its values for some keys of [Changed].
+func Revert(next, old Config, keys []string) Config {
+	next.Nodes = old.Nodes
+	to, from := fields(&next, &Node{}), fields(&old, &Node{})
+	for _, key := range keys {
+		to[key].Set(from[key])
+	}
+	return next
+}
+
 // fields maps keys to the fields that hold their values.
 func fields(c *Config, self *Node) map[string]reflect.Value {
 	all := map[string]reflect.Value{}

@@ -19,7 +19,7 @@ const (
 // pulse records that the process was running. It is not modified.
 type pulse struct {
 	at     time.Time
-	frozen time.Duration // in all until then, by the monotonic clock
+	frozen time.Duration // in all until then
 }
 
 // gap returns the time since the pulse. If the whole machine was suspended, only the wall clock shows it.
@@ -75,7 +75,7 @@ func (ns *nodes) thaw() (_ *pulse, thawed bool) {
 			a.err = errNotProbed
 		}
 	}
-	return &pulse{now, last.frozen + now.Sub(last.at)}, true
+	return &pulse{now, last.frozen + gap}, true
 }
 
 // skipFreezes postpones the deadline by the freezes since the last call.

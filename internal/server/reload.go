@@ -65,7 +65,7 @@ func (s *server) reload(o Options) error {
 	for _, commit := range commits {
 		commit()
 	}
-	s.reloaded.Store(&next.Config)
+	s.reloaded.Store(new(config.Revert(next.Config, o.Config, ignored)))
 	if len(ignored) > 0 {
 		s.log.Warn("some changed settings need a restart", "keys", ignored)
 	}

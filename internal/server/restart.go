@@ -31,9 +31,7 @@ type carried struct {
 // closeForRestart replaces the node by a stand-in, and returns the options for the next run.
 func (s *server) closeForRestart(o Options, r cluster.Restart) (Options, error) {
 	if cfg := s.reloaded.Load(); cfg != nil { // a password that was removed must not return
-		nodes := o.Config.Nodes
 		o.Config = *cfg
-		o.Config.Nodes = nodes
 	}
 	s.hooks.Close()
 	s.closeFrontEnds()
@@ -43,7 +41,7 @@ func (s *server) closeForRestart(o Options, r cluster.Restart) (Options, error) 
 	return o, errors.Join(err, s.node.Close())
 }
 
-// recoverData runs between two runs. After a failure, the node goes on with its old data.
+// recoverData runs between two runs. If it cannot build the new files, the node goes on with its old ones.
 func recoverData(o Options) {
 	o.Log.Warn("recovering the cluster from this node")
 	debug.FreeOSMemory() // there may be no room for two tables
