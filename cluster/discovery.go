@@ -84,7 +84,8 @@ func (ms *membership) askNeighbours(lost ...string) (found neighbours) {
 	for range addrs {
 		a := <-answers
 		if a.err != nil {
-			if refusedByNode(a.err) || !isNamed(lost, a.member.Peer) {
+			mayServe := refusedByNode(a.err) && !slices.Contains(lost, a.member.Peer) // only the whole address overrides that
+			if mayServe || !isNamed(lost, a.member.Peer) {
 				found.failures = append(found.failures, a.err.Error())
 			}
 		} else if a.status.RaftID != ms.replica.raftID {

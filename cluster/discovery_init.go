@@ -143,7 +143,7 @@ func (ms *membership) firstVoters(lost []string) ([]*peerStatus, error) {
 		return nil, ErrClusterExists
 	}
 	if len(found.failures) > 0 {
-		return nil, notNow("not every node could be asked: %s. If no node runs at an address any more, pass it to --lost", strings.Join(found.failures, "; "))
+		return nil, notNow("not every node could be asked: %s. If none of your nodes runs at an address any more, pass that HOST:PORT to --lost", strings.Join(found.failures, "; "))
 	}
 	var nodes []*peerStatus
 	var names []string

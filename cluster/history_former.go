@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net"
 	"slices"
 	"time"
 
@@ -54,6 +55,9 @@ func AskFormerMembers(ctx context.Context, s Survey, cfg Config) []FormerMember 
 // refusedByNode reports whether a call has failed although a node runs at the address. peer.ErrNoTLS
 // does not show that, because a load balancer without a target closes connections too.
 func refusedByNode(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
+		return true // a TLS alert, as when the other end does not trust this one
+	}
 	_, refusal := errors.AsType[*peer.Refusal](err)
 	return refusal || errors.Is(err, peertls.ErrUntrusted)
 }

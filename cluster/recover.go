@@ -44,7 +44,11 @@ func (n *Node) PlanRecovery() (RecoveryPlan, error) {
 
 // Recover starts a recovery, and does not wait for its end. lost must have all of the plan's Lost.
 func (n *Node) Recover(lost []string) (RecoveryPlan, error) {
-	plan, err := planRecovery(n.askEveryone())
+	nodes, failures := n.askEveryone()
+	for _, addr := range lost {
+		delete(failures, addr) // a stranger may have taken the address of a destroyed node
+	}
+	plan, err := planRecovery(nodes, failures)
 	if err == nil {
 		err = plan.checkLost(lost)
 	}

@@ -94,7 +94,8 @@ func (plan *RecoveryPlan) findLost(best *peerStatus, nodes []*peerStatus, failur
 	for _, addr := range slices.Sorted(maps.Keys(failures)) {
 		ofMember := slices.ContainsFunc(best.Servers, func(s peerServer) bool { return s.Peer == addr })
 		if err := failures[addr]; refusedByNode(err) || (ofMember && errors.Is(err, peer.ErrNoTLS)) {
-			return fmt.Errorf("a node runs at %s and may be serving, but cannot be asked: compare the nodes' cluster secrets or certificates (%w)", addr, err)
+			return fmt.Errorf("%s refuses this node's credentials, so the cluster may be serving there: compare the nodes' secrets or certificates. "+
+				"Only if the address no longer belongs to this cluster, name it in --lost, beside the destroyed nodes", addr)
 		}
 		if !ofMember {
 			plan.Lost = append(plan.Lost, addr)
@@ -145,7 +146,7 @@ func (plan *RecoveryPlan) checkLost(named []string) error {
 	}
 	for _, item := range plan.Lost {
 		if !isNamed(named, item) {
-			return fmt.Errorf("%s is missing too, and not in --lost: run the command without --yes", item)
+			return fmt.Errorf("%s is missing too, and not in --lost: make sure that it does not run with its data, and then name it", item)
 		}
 	}
 	return nil

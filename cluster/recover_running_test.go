@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -159,6 +161,15 @@ func TestRecoveryNeedsEverySilentNodeNamed(t *testing.T) {
 		if _, err := planRecovery(nodes, failures); err == nil {
 			t.Errorf("a voter counts as lost after %q", refusal)
 		}
+	}
+}
+
+func TestATLSAlertShowsThatANodeRuns(t *testing.T) {
+	here, there := net.Pipe()
+	defer here.Close()
+	go tls.Server(there, &tls.Config{}).Handshake() // it has no certificate, and so sends an alert
+	if err := tls.Client(here, &tls.Config{ServerName: "n2"}).Handshake(); !refusedByNode(err) {
+		t.Errorf("%v counts as silence", err)
 	}
 }
 
