@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/recovery"
 )
 
 // With Config.Discover, a name stands for the other nodes. It may lead to only some of them, to dead
@@ -182,6 +183,9 @@ func (ms *membership) seekMembership(found neighbours) (told *peerStatus, err er
 }
 
 func (ms *membership) noClusterFound(found neighbours) error {
+	if recovery.HasDiscarded(ms.cfg.DataDir) {
+		return errors.New("no cluster was found. Keep this node: the directory `discarded` in its data directory may have the last copy of the data; see docs/recovery.md")
+	}
 	if len(found.failures) > 0 {
 		return fmt.Errorf("no cluster was found, and not every node could be asked: %s", strings.Join(found.failures, "; "))
 	}

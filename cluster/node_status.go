@@ -232,7 +232,7 @@ func (n *Node) saveSnapshot(name string) (string, error) {
 	}
 	m, _ := n.replica.snapshots().Meta()
 	if m.Index == 0 {
-		return "", errors.New("save snapshot: this node has applied nothing yet, so there is nothing to save")
+		return "", errors.New("save snapshot: this node has applied nothing yet, so there is nothing to save. If it has restarted without a quorum, keep it: its log may have the data, which `limitd cluster recover` uses")
 	}
 	at := time.Unix(0, n.clock.Wall()).UTC().Format("20060102T150405Z")
 	path := filepath.Join(dir, cmp.Or(name, fmt.Sprintf("limitd-%s-%d.snapshot", at, m.Index)))

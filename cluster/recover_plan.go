@@ -23,8 +23,9 @@ type RecoveryPlan struct {
 
 	// Lost has all members that do not answer with their data, and the other addresses that are silent. The
 	// survivor may have been cut off, and any of those may have got a vote since.
-	Lost    []string
-	Emptied []string // those of Lost whose name an empty node now has, at the same address
+	Lost       []string
+	LostVoters []string // those of Lost that vote, as far as the survivor knows
+	Emptied    []string // those of Lost whose name an empty node now has, at the same address
 }
 
 // recoverySteps is a plan with the nodes that get its orders.
@@ -39,7 +40,7 @@ type recoverySteps struct {
 func planRecovery(nodes []*peerStatus, failures map[string]error) (plan recoverySteps, _ error) {
 	withData := slices.DeleteFunc(slices.Clone(nodes), func(s *peerStatus) bool { return s.Empty || s.ClusterID == "" })
 	if len(withData) == 0 {
-		return plan, errors.New("no node that answers has a cluster's data: give a survivor's address, or restore a backup")
+		return plan, errors.New("no node that answers has a cluster's data: give a survivor's address. If a recovery has begun, keep all nodes and see docs/recovery.md. Otherwise restore a backup")
 	}
 	best := slices.MaxFunc(withData, compareSurvivors)
 	for _, s := range withData {
@@ -58,7 +59,7 @@ func planRecovery(nodes []*peerStatus, failures map[string]error) (plan recovery
 	}
 
 	if best.DiskLow {
-		return plan, fmt.Errorf("%s has the newest data, but no disk space for a second copy: free some, or save its state with `limitd snapshot save --output FILE` and restore that", best.nodeID())
+		return plan, fmt.Errorf("%s has the newest data, but no disk space to lead: it has %d MiB free. Free more, until it logs that it is above limits.min_free_disk again", best.nodeID(), best.DiskFree>>20)
 	}
 
 	plan.keeps = best
@@ -84,6 +85,9 @@ func (plan *RecoveryPlan) findLost(best *peerStatus, nodes []*peerStatus, failur
 		}
 		id := datadir.NodeID(member.RaftID)
 		plan.Lost = append(plan.Lost, id)
+		if member.Voter {
+			plan.LostVoters = append(plan.LostVoters, id)
+		}
 		if slices.ContainsFunc(nodes, func(s *peerStatus) bool { return s.nodeID() == id && s.Peer == member.Peer }) {
 			plan.Emptied = append(plan.Emptied, id)
 		}

@@ -97,6 +97,9 @@ func TestRunningSurvivorsRecoverFromTheNewestLog(t *testing.T) {
 		if s := behind.ownStatus(); !s.Empty || !s.SawCluster {
 			t.Fatalf("it has kept the old generation, or could start a cluster: %+v", s)
 		}
+		time.Sleep(time.Second) // for its request
+		spare.Close()
+		behind.awaitWaiting("may have the last copy")
 		owners.obey(t, spare)
 		awaitOnlyVoters(t, spare, behind, waiting)
 		if !has(behind, "late") || behind.Status().Generation != 2 {
@@ -148,7 +151,7 @@ func TestRecoveryNeedsEverySilentNodeNamed(t *testing.T) {
 	nodes := []*peerStatus{survivor, {RaftID: "b-00000002", Peer: "b:1", Empty: true}}
 	failures := map[string]error{"c:1": peer.ErrNoAnswer, "spare:1": peer.ErrNoAnswer, "new:1": peer.ErrNoTLS}
 	plan, err := planRecovery(nodes, failures)
-	if err != nil || !slices.Equal(plan.Emptied, []string{"b"}) {
+	if err != nil || !slices.Equal(plan.Emptied, []string{"b"}) || !slices.Equal(plan.LostVoters, []string{"b", "c"}) {
 		t.Fatalf("%+v, %v", plan, err)
 	}
 	for named, ok := range map[string]bool{"b c spare": false, "b c new:1": false, "b c spare new:1": true, "b c spare new gone:1": true} {

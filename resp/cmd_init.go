@@ -63,10 +63,11 @@ func clusterRecover(c *client, dst []byte, args [][]byte) []byte {
 	if err != nil {
 		return redcon.AppendError(dst, refusal(err))
 	}
-	dst = redcon.AppendArray(dst, 2*5)
+	dst = redcon.AppendArray(dst, 2*6)
 	dst = appendPair(dst, "survivor", plan.Survivor)
 	dst = appendIntPair(dst, "generation", int64(plan.Generation))
 	dst = appendPair(dst, "rejoining", strings.Join(plan.Rejoining, ","))
 	dst = appendPair(dst, "lost", strings.Join(plan.Lost, ","))
+	dst = appendPair(dst, "lost_voters", strings.Join(plan.LostVoters, ","))
 	return appendPair(dst, "emptied", strings.Join(plan.Emptied, ","))
 }

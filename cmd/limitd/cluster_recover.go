@@ -90,7 +90,7 @@ func (c *remote) awaitRecovery(ctx context.Context, plan object) error {
 }
 
 func explainRecovery(out io.Writer, plan object, flags *pflag.FlagSet) {
-	fmt.Fprintf(out, "%s has the newest data, and would become the only voter.\nCalls that only the missing nodes have would be forgotten.\n", plan.text("survivor"))
+	fmt.Fprintf(out, "%s has the newest data of the running nodes, and would become the only voter.\n", plan.text("survivor"))
 	if ids := plan.text("rejoining"); ids != "" {
 		fmt.Fprintf(out, "These nodes would move their data aside and join it: %s\n", ids)
 	}
@@ -99,13 +99,15 @@ func explainRecovery(out io.Writer, plan object, flags *pflag.FlagSet) {
 		fmt.Fprintf(out, "Of those, these run again without their data, and can stay: %s\n", ids)
 	}
 	fmt.Fprintf(out, `
-Nothing was changed. If the voters can return with their disks, start them instead.
+The missing voters (%s) may have gone on serving, and a recovery forgets those calls.
+Nothing was changed. If they can return with their disks, start them instead.
+
 Otherwise destroy every node that does not answer, including replacements that have
 started since. If they are only cut off, they would go on as a second cluster, and
 both would admit the full limits. Then run:
 
   limitd cluster recover%s --lost %s --yes
-`, connectionFlags(flags), plan.text("lost"))
+`, plan.text("lost_voters"), connectionFlags(flags), plan.text("lost"))
 }
 
 var (

@@ -25,6 +25,7 @@ func (restart) Error() string { return "the node is restarting" }
 // carried is what a node takes over from its previous run in this process.
 type carried struct {
 	cluster.Restart
+	healthy      bool   // it passes the sticky check, so that the platform keeps its disk
 	closeStandIn func() // frees the listeners' addresses; nil in the first run
 }
 
@@ -35,8 +36,9 @@ func (s *server) closeForRestart(o Options, r cluster.Restart) (Options, error) 
 	}
 	s.hooks.Close()
 	s.closeFrontEnds()
-	closeStandIn, err := openStandIn(o, s, r.Recover)
-	o.carried = carried{r, closeStandIn}
+	healthy := r.Recover || s.node.Status().WasReady
+	closeStandIn, err := openStandIn(o, s, healthy)
+	o.carried = carried{r, healthy, closeStandIn}
 	s.limiter.Close()
 	return o, errors.Join(err, s.node.Close())
 }

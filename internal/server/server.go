@@ -93,7 +93,7 @@ func openServer(o Options) (*server, error) {
 	lab.hurry(&cc)
 	cc.Distance = lab.Distance
 	cc.FeatureLevel = o.FeatureLevel
-	cc.WasReady = o.carried.Recover
+	cc.WasReady = o.carried.healthy
 	s.node, err = cluster.Open(cc, nil)
 	if err != nil {
 		return nil, err

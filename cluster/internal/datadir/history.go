@@ -74,6 +74,6 @@ func CheckSuperseded(dir string) error {
 	if err != nil {
 		reason = "its cluster was recovered or restored without it"
 	}
-	return fmt.Errorf("%w: %s. Nothing was deleted. To join the new cluster, move %s away and start this node with --peers or --join. "+
+	return fmt.Errorf("%w: %s. Nothing was deleted. To join the new cluster, move %s away and start this node with --discover, --peers or --join. "+
 		"To go back to this node's data instead, stop every node of the new cluster, move their directories away so that it cannot return, and then delete %s", ErrSuperseded, reason, dir, path)
 }

@@ -56,3 +56,9 @@ func Discard(dir string, joining []byte) error {
 	}
 	return errors.Join(os.Remove(marker), datadir.SyncDir(dir))
 }
+
+// HasDiscarded reports whether the directory has files that [Discard] has moved aside.
+func HasDiscarded(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, discardedDir))
+	return err == nil
+}

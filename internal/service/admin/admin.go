@@ -107,9 +107,9 @@ type Founder interface {
 
 // RecoveryPlan is cluster.RecoveryPlan.
 type RecoveryPlan struct {
-	Survivor                 string
-	Generation               uint64
-	Rejoining, Lost, Emptied []string
+	Survivor                             string
+	Generation                           uint64
+	Rejoining, Lost, LostVoters, Emptied []string
 }
 
 // ErrClusterExists is why [Founder.Init] changes nothing.
