@@ -40,6 +40,7 @@ type trips struct {
 	took       []time.Duration // the newest is last
 	answered   bool            // any ping
 	unanswered int             // pings sent since the latest answer
+	reportFor  int             // pings for which it is still reported as slow
 }
 
 func (t *trips) add(took time.Duration) {
@@ -95,6 +96,7 @@ func (rt *roundTrips) measure() {
 	}
 	rt.addr = addr
 	rt.ping(leader, addr)
+	rt.judge(rt.trips[leader])
 	compare := slices.ContainsFunc(rt.trips[leader].took, func(d time.Duration) bool { return d > rt.scaled(slowTrip) })
 	for _, s := range voters(rt.replica.configuration().Servers) {
 		switch {
@@ -138,22 +140,31 @@ func (rt *roundTrips) lostLeader() string {
 	return string(rt.leader)
 }
 
-// slowLeader returns the leader's Raft ID if it answers much more slowly than a majority, and otherwise "".
+// slowLeader returns the leader's Raft ID if it has lately answered much more slowly than a majority, and otherwise "".
 func (rt *roundTrips) slowLeader() string {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
-	if rt.leader == "" || !rt.trips[rt.leader].oftenLate(rt.scaled(slowTrip)) {
+	if rt.leader == "" || rt.trips[rt.leader].reportFor == 0 {
 		return ""
+	}
+	return string(rt.leader)
+}
+
+// judge runs after each ping to the leader. Packet loss shows at different moments on each follower, and
+// the leader needs their reports together, so a report lasts for some more pings. It needs rt.mu.
+func (rt *roundTrips) judge(leader *trips) {
+	leader.reportFor = max(0, leader.reportFor-1)
+	if !leader.oftenLate(rt.scaled(slowTrip)) {
+		return
 	}
 	faster := 1 // this node
 	for _, t := range rt.trips {
 		enough := len(t.took) >= (periods-1)*pingsPerPeriod // a few pings may be quick by chance
-		if enough && t.mean()*slowFactor < rt.trips[rt.leader].mean() {
+		if enough && t.mean()*slowFactor < leader.mean() {
 			faster++
 		}
 	}
-	if faster <= rt.replica.voters()/2 {
-		return ""
+	if faster > rt.replica.voters()/2 {
+		leader.reportFor = 3 * pingsPerPeriod
 	}
-	return string(rt.leader)
 }
