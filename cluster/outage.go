@@ -35,9 +35,10 @@ func (n *Node) Leaderless() time.Duration {
 }
 
 func (o *outage) check() {
-	// When Raft's requests stop, only a poll tells whether the leader still decides. It is asked in three
-	// checks, because a leader whose disk hangs gives up at about the same moment.
-	if quiet := time.Duration(o.clock.Boot()-o.lease.arrivals.heard.Load()) - o.cfg.Heartbeat; quiet > 0 && quiet < 3*clock.StepEvery {
+	// When Raft's requests stop, only a poll tells whether the leader still decides. If its disk
+	// hangs, it gives up within a heartbeat timeout.
+	quiet := time.Duration(o.clock.Boot() - o.lease.arrivals.heard.Load())
+	if quiet > o.cfg.Heartbeat/4 && quiet < o.cfg.Heartbeat*5/4 && o.began.Load() == nil && !o.lead.leading() {
 		o.detector.askForPoll()
 	}
 	if o.hasLeader() {
@@ -58,13 +59,12 @@ func (o *outage) hasLeader() bool {
 	if o.unanswered.Load() >= 2 {
 		return false // it answers no poll, so it would answer no call
 	}
-	now := o.clock.Boot()
-	if now-o.lease.arrivals.heard.Load() < int64(o.cfg.Heartbeat) {
-		return true
+	now, heard := o.clock.Boot(), o.lease.arrivals.heard.Load()
+	// No Raft requests arrive while this node waits for its disk or installs a snapshot. A later poll then decides.
+	if p, ok := o.peers.polledMember(leader); ok && p.heard > heard+int64(o.cfg.Heartbeat/4) {
+		return p.status.Leads && now-p.heard < int64(max(o.cfg.Heartbeat, 3*checkEvery/2))
 	}
-	// No Raft requests arrive while this node waits for its disk or installs a snapshot.
-	p, ok := o.peers.polledMember(leader)
-	return ok && p.status.Leads && now-p.heard < int64(3*checkEvery/2)
+	return now-heard < int64(o.cfg.Heartbeat)
 }
 
 // notePoll records whether the leader has answered a poll.

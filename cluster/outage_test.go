@@ -54,6 +54,14 @@ func TestOutageIsNoticedAndEnds(t *testing.T) {
 		c.setSyncs(0, c.nodes...)
 		c.wantLed(5*time.Second, c.nodes...)
 	})
+	runVirtual(t, "the leader's disk hangs first", func(t *testing.T) {
+		c := startSickCluster(t)
+		c.setSyncs(time.Hour, c.old)
+		go tryPut(c.old, "k")
+		time.Sleep(100 * time.Millisecond)
+		c.setSyncs(time.Hour, c.nodes...)
+		c.wantOutage(1500*time.Millisecond, c.nodes...)
+	})
 	runVirtual(t, "one follower cannot dial", func(t *testing.T) {
 		c := startSickCluster(t)
 		alone := c.others(c.old)[0]

@@ -27,7 +27,7 @@ func testAllSlow(t *testing.T, f fault, length time.Duration) {
 	sick := observe(c.inject(f, c.nodes...), length)
 	c.heal()
 	healed := time.Now()
-	// Flask first has to work through a listen queue of up to 2,048 requests.
+	// Flask first has to work through its listen queue.
 	after := observe(healed.Add(min(length/2, 30*time.Second)), *window)
 
 	if now := c.term(); now != term {

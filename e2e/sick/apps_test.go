@@ -55,6 +55,7 @@ func startFlask(t *testing.T, redisURL string) (url string) {
 	}
 	addr := framework.ReserveAddr(t, 1)
 	gunicorn := framework.LaunchProgram(t, python, appEnv(redisURL), "apps", "flask", "-B", "-m", "gunicorn",
+		"--backlog", "256", // more requests than arrive before a user gives up
 		"--bind", addr, "--workers", "4", "--preload", "--graceful-timeout", "1", "--log-level", "warning", "flask_app:app")
 	t.Cleanup(gunicorn.Terminate) // SIGKILL would leave its workers running
 	return "http://" + addr
