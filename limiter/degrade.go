@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"limitd/internal/store/data"
-	"limitd/internal/store/script"
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/scripting"
 )
 
 // degrade answers the checks that the cluster could not decide, if their policy allows it.
@@ -33,8 +33,8 @@ func (l *Limiter) degrade(calls []Call) {
 	}
 }
 
-// answerScriptLoads answers SCRIPT LOAD in an outage, as if the script were then evicted. Libraries load it
-// again after NOSCRIPT, but some never recover from an error at their start, and then limit nothing.
+// answerScriptLoads answers SCRIPT LOAD in an outage, if the cluster already has the script. Some libraries
+// never recover from an error at their start, and then limit nothing.
 func (l *Limiter) answerScriptLoads(chunk *Chunk, calls []Call) {
 	for i := range calls {
 		c := &calls[i]
@@ -44,10 +44,9 @@ func (l *Limiter) answerScriptLoads(chunk *Chunk, calls []Call) {
 		if l.cfg.NoScripts || !l.sender.InOutage(chunk.Attempt) {
 			return
 		}
-		call.SetError(c, nil)
-		c.Body.Reply = data.Bulk([]byte(script.SHA(c.Body.Args[1])))
-		if _, err := script.Compile(c.Body.Args[1]); err != nil {
-			c.Body.Reply = data.Error(err.Error())
+		if sha, ok := scripting.Loaded(l.f.Table(), c.Body.Args[1]); ok {
+			call.SetError(c, nil)
+			c.Body.Reply = data.Bulk(sha)
 		}
 	}
 }

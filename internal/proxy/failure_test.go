@@ -289,11 +289,10 @@ func TestLibraryThatStartsInAnOutageGetsItsScriptsHash(t *testing.T) {
 	const sha = "63143b6f8007b98c53ca2149822777b3566f9241"
 	r := newRig(t, shortTimeout)
 	c := r.dial(r.addr)
+	r.dial(r.nodes[0].direct).do("SCRIPT LOAD return", sha) // an earlier instance of the application
 	r.DownFor.Store(int64(time.Second))
 	r.Down.Store(true)
 	c.do("SCRIPT LOAD return", sha)
-	c.do("SCRIPT LOAD end", "-ERR")
+	c.do("SCRIPT LOAD return(1)", "-CLUSTERDOWN")
 	c.do("EVALSHA "+sha+" 0", "-CLUSTERDOWN")
-	r.Down.Store(false)
-	c.do("EVALSHA "+sha+" 0", "-NOSCRIPT")
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"limitd/fsm"
 	"limitd/internal/store/data"
 	"limitd/internal/store/script"
 	"limitd/internal/store/txn"
@@ -26,6 +27,13 @@ var (
 )
 
 const shaLength = 40
+
+// Loaded returns the SHA-1 of a script, and whether the applied state has it from SCRIPT LOAD.
+func Loaded(t *fsm.Table, source []byte) (sha []byte, ok bool) {
+	sha = []byte(script.SHA(source))
+	_, _, ok = t.Get(t.Hash(record.SystemSpace, sha), record.SystemSpace, sha, loadedScripts.subkey, nil)
+	return sha, ok
+}
 
 // hasScript reports whether either cache has a script.
 func (r *Runner) hasScript(sha []byte) (found bool) {
