@@ -98,6 +98,11 @@ func (n *Node) askEveryone() (nodes []*peerStatus, failures map[string]error) {
 		answers := askAsStranger(ctx, n.peers.port, addrs, askTimeout(n.cfg.Heartbeat))
 		for range addrs {
 			a := <-answers
+			if ref, ok := errors.AsType[*peer.Refusal](a.err); ok && ref.Local && ref.Code == peer.RefusedMismatch {
+				// The handshake refuses an empty node that has a member's name.
+				nodes = append(nodes, &peerStatus{RaftID: ref.RaftID, Peer: a.member.Peer, Empty: true})
+				continue
+			}
 			if a.err != nil {
 				failures[a.member.Peer] = a.err
 				continue

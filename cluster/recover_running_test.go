@@ -108,6 +108,29 @@ func TestRunningSurvivorsRecoverFromTheNewestLog(t *testing.T) {
 	})
 }
 
+func TestRecoveryBesideVotersThatRunWithEmptyDisks(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3, autoJoins)
+		put(t, c.leader(), "kept")
+		c.nodes[0].awaitRole("leader", "follower")
+		for _, tn := range c.nodes[1:] {
+			tn.Close()
+		}
+		time.Sleep(recoverAfter + 5*time.Second)
+		for _, tn := range c.nodes[1:] {
+			tn.cfg.DataDir = t.TempDir()
+			c.start(tn)
+		}
+		for _, tn := range c.nodes {
+			plan, err := tn.PlanRecovery()
+			if want := []string{"n2", "n3"}; err != nil || !slices.Equal(plan.Lost, want) || !slices.Equal(plan.Emptied, want) {
+				t.Errorf("at %s: %+v, %v", tn.cfg.ID, plan, err)
+			}
+		}
+	})
+}
+
 func TestRecoveryPlans(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(a, b *peerStatus)
