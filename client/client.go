@@ -188,7 +188,8 @@ func (c *Client) send(ctx context.Context, r *Request, idempotent bool, args []a
 		down := r != nil && c.down(r)
 		if down {
 			var found bool
-			if node, found = c.respondingNode(); !found {
+			node, found = c.respondingNode()
+			if !found {
 				return nil, errStillDown
 			}
 		}

@@ -36,7 +36,8 @@ func (n *Node) advertiseMachine(p Peers, origins map[string]string) error {
 	}
 	chosen.once.Do(func() {
 		var addrs []net.Addr
-		if addrs, chosen.err = net.InterfaceAddrs(); chosen.err == nil {
+		addrs, chosen.err = net.InterfaceAddrs()
+		if chosen.err == nil {
 			chosen.ip, chosen.err = chooseAddress(addrs, func() []net.IP { return sourcesTo(p.DiscoverNames(*n)) })
 		}
 	})

@@ -97,7 +97,8 @@ func openStandIn(o Options, old *server, healthy bool) (closeAll func(), _ error
 	if o.Node.HTTP == "" {
 		return closeAll, nil
 	}
-	if ln, err = net.Listen("tcp", o.Node.HTTP); err == nil {
+	ln, err = net.Listen("tcp", o.Node.HTTP)
+	if err == nil {
 		listeners = append(listeners, ln)
 		s.acceptHTTP(ln, o, node, 0)
 	}
