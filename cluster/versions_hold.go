@@ -10,15 +10,16 @@ import (
 // heldVersions has the levels at which a node can be held, and what the release of each reads. A level
 // belongs here only while that release opens a data directory that this one has written.
 var heldVersions = map[int]versions{
-	fsm.VersionBill:    {fsm.VersionBill, snapshot.VersionRecords},
-	fsm.VersionBatches: {fsm.VersionBatches, snapshot.VersionRecords},
+	fsm.VersionBill:      {fsm.VersionBill, snapshot.VersionRecords},
+	fsm.VersionBatches:   {fsm.VersionBatches, snapshot.VersionRecords},
+	fsm.VersionFunctions: {fsm.VersionFunctions, snapshot.VersionRecords},
 }
 
 // CheckFeatureLevel returns an error unless a node can be held at level.
 func CheckFeatureLevel(level int) error {
 	if _, ok := heldVersions[level]; !ok {
 		return fmt.Errorf("--feature-level %d: expected %d, to be able to reinstall 0.5.0, or %d; the way back to an earlier release is a backup",
-			level, fsm.VersionBill, fsm.VersionBatches)
+			level, fsm.VersionBill, fsm.VersionFunctions)
 	}
 	return nil
 }

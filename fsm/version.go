@@ -59,6 +59,12 @@ const VersionSpares = VersionBatches
 // VersionLastingHolds is the first version in which a hold can keep its units after its expiry.
 const VersionLastingHolds = VersionBatches
 
+// VersionFunctions has the layout of [VersionLedger]. It is the feature level of Redis Functions.
+const VersionFunctions = 8
+
+// VersionMirror is the feature level of the mirror's switch.
+const VersionMirror = VersionFunctions
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

@@ -4,4 +4,4 @@ package fsm
 
 // A version that no release has, with the body of version 3: what tests take for
 // the release after this one.
-const newestEntry = VersionBatches + 1
+const newestEntry = VersionFunctions + 1

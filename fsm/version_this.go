@@ -2,4 +2,4 @@
 
 package fsm
 
-const newestEntry = VersionBatches
+const newestEntry = VersionFunctions

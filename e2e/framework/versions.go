@@ -10,7 +10,7 @@ import (
 
 // The newest entry versions that this build and the build with the tag nextformat can read.
 const (
-	ThisEntry = 7
+	ThisEntry = 8
 	NextEntry = ThisEntry + 1
 )
 
