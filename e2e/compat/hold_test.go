@@ -78,7 +78,7 @@ func TestReleaseIsReinstalledWhileTheLevelIsHeld(t *testing.T) {
 		}
 
 		follower.Kill()
-		for level, refusal := range map[int64]string{expiryEntry: "the cluster is already at", expiryEntry - 1: "expected", framework.ThisEntry + 1: "expected", 0: "expected"} {
+		for level, refusal := range map[int64]string{rel.entry: "the cluster is already at", expiryEntry - 1: "expected", framework.ThisEntry + 1: "expected", 0: "expected"} {
 			wantRefusal(framework.Launch(t, c.Dir, follower.ID, append(follower.Args, "--feature-level", fmt.Sprint(level))...), fmt.Sprintf("--feature-level %d: %s", level, refusal))
 		}
 		c.StartAll()

@@ -133,9 +133,9 @@ func TestPreviousRelease(t *testing.T) {
 	load.check("upgrade and return to the previous release", maxGap)
 
 	ns.follow(section, "featureLevel=0")
-	ns.await(status, `"writes_entry": 7`)
-	ns.refused(back, "at feature level 7, and the image reads at most level 6")
-	ns.refused(upgrade+" --set featureLevel=6", "already at feature level 7")
+	ns.await(status, `"writes_entry": 8`)
+	ns.refused(back, "at feature level 8, and the image reads at most level 6")
+	ns.refused(upgrade+" --set featureLevel=6", "already at feature level 8")
 
 	// The old revision's Job cannot know.
 	good := ns.deployedRevision()
