@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,7 +36,7 @@ exit code is 2 if a key was skipped or none matched. See docs/migrate.md.`,
 		Example: "  limitd import redis redis://10.0.0.5:6379 --match 'LIMITER*' --dry-run",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if o.Match == "" {
+			if len(o.Match) == 0 || slices.Contains(o.Match, "") {
 				return errors.New("say which keys to copy: --match 'PREFIX*', or --match '*' for all")
 			}
 			if o.Source, err = redisimport.ParseSource(args[0], files); err != nil {
@@ -56,15 +57,21 @@ exit code is 2 if a key was skipped or none matched. See docs/migrate.md.`,
 	}
 	c.flags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&o.Match, "match", "", "glob `PATTERN` of the keys, as in SCAN")
+	f.StringArrayVar(&o.Match, "match", nil, "glob `PATTERN` of the keys, as in SCAN; can be repeated")
 	f.BoolVar(&o.DryRun, "dry-run", false, "report what would happen, and write nothing")
 	f.BoolVar(&o.Replace, "replace", false, "make the keys what they are in Redis, and undo what was counted or deleted in limitd")
 	f.BoolVar(&o.Cell, "redis-cell", false, "convert the keys of redis-cell for CL.THROTTLE")
 	f.IntVar(&o.DB, "db", 0, "`NUMBER` of the database in limitd (default: the one in --addr, or else the source's)")
+	sourceFlags(cmd, &files)
+	return cmd
+}
+
+// sourceFlags adds the flags for a Redis with TLS.
+func sourceFlags(cmd *cobra.Command, files *redisimport.TLSFiles) {
+	f := cmd.Flags()
 	f.StringVar(&files.CA, "source-cacert", "", "CA `FILE` that verifies Redis (default: the system's CAs)")
 	f.StringVar(&files.Cert, "source-cert", "", "client certificate `FILE` for Redis")
 	f.StringVar(&files.Key, "source-key", "", "private key `FILE` of --source-cert")
-	return cmd
 }
 
 func (c *remote) importRedis(cmd *cobra.Command, o redisimport.Options) error {
@@ -96,8 +103,8 @@ func (c *remote) importRedis(cmd *cobra.Command, o redisimport.Options) error {
 	switch {
 	case failed != nil:
 		return fmt.Errorf("the import is incomplete, and can be repeated until the application uses limitd: %w", failed)
-	case report.Matched == 0:
-		return fmt.Errorf("no key in database %d of the source matches %q", o.Source.DB, o.Match)
+	case len(report.Unmatched) > 0:
+		return fmt.Errorf("no key in database %d of the source matches %q", o.Source.DB, report.Unmatched[0])
 	case report.Skipped > 0:
 		return fmt.Errorf("skipped %d of %d keys", report.Skipped, report.Matched)
 	}

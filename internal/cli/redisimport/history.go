@@ -3,9 +3,6 @@ package redisimport
 import (
 	"context"
 	"fmt"
-	"slices"
-
-	"limitd/internal/base/glob"
 )
 
 const reasonAbsent = "absent in limitd after an earlier import, so it may have been deleted there; --replace copies it"
@@ -16,34 +13,29 @@ const reasonAbsent = "absent in limitd after an earlier import, so it may have b
 type history struct {
 	to       *target
 	key      string
-	patterns []string
+	patterns patterns
 }
 
 func readHistory(ctx context.Context, to *target, from Source) (*history, error) {
-	h := &history{to: to, key: fmt.Sprintf("limitd:imported:%s/%d", from.addr, from.DB)}
-	reply, err := h.do(ctx, "SMEMBERS", h.key)
+	h := &history{to: to, key: fmt.Sprintf("%s%s/%d", historyPrefix, from.addr, from.DB)}
+	reply, err := to.do(ctx, "SMEMBERS", h.key)
 	h.patterns = itemsOf(reply)
 	return h, err
 }
 
-func (h *history) record(ctx context.Context, pattern string) error {
-	_, err := h.do(ctx, "SADD", h.key, pattern)
-	return err
-}
-
-func (h *history) do(ctx context.Context, command ...any) (any, error) {
-	replies, err := h.to.send(ctx, []*entry{{}}, func(*entry) [][]any { return [][]any{command} })
-	if err != nil {
-		return nil, err
+func (h *history) record(ctx context.Context, imported []string) error {
+	command := []any{"SADD", h.key}
+	for _, pattern := range imported {
+		command = append(command, pattern)
 	}
-	return replies[0][0].Result()
+	_, err := h.to.do(ctx, command...)
+	return err
 }
 
 // skipAbsent skips the keys that limitd lacks although an earlier import has covered them.
 func (h *history) skipAbsent(entries []*entry) {
 	for _, e := range entries {
-		covers := func(pattern string) bool { return glob.Match([]byte(pattern), []byte(e.key)) }
-		if e.outcome == toCopy && slices.ContainsFunc(h.patterns, covers) {
+		if e.outcome == toCopy && h.patterns.match(e.key) {
 			e.skip(reasonAbsent)
 		}
 	}

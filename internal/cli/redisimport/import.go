@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 
@@ -13,11 +14,17 @@ import (
 )
 
 const (
-	scanCount = 500
+	scanCount = 1000
+
+	// batchKeys is how many matching keys are collected before they are copied.
+	batchKeys = 1000
 
 	// MaxListed is how many skipped keys a report names for each reason.
 	MaxListed = 1000
 )
+
+// ErrFenced means that limitd rejected a write because of Options.Fence.
+var ErrFenced = errors.New("limitd no longer accepts the copy")
 
 // Options say what to import and how.
 type Options struct {
@@ -25,11 +32,16 @@ type Options struct {
 	Target client.Client
 	DB     int // of the target
 
-	Match    string
-	Cell     bool // convert redis-cell's keys
-	Replace  bool // overwrite keys that differ at the target, or are absent there after an earlier import
+	Match    []string // glob patterns, of which a key must match one
+	Cell     bool     // convert redis-cell's keys
+	Replace  bool     // overwrite keys that differ at the target, or are absent there after an earlier import
+	Prune    bool     // delete the matching keys that the source lacks
+	KeysOnly bool     // leave out functions, the history and the search for missed keys
 	DryRun   bool
-	Progress func(*Report) // called after each batch
+	Progress func(*Report) // called after each batch, unless it is nil
+
+	// Fence, if set, is the first command of each transaction that changes a key. It can abort the transaction.
+	Fence []any
 }
 
 // Report counts what happened to the matching keys, or in a dry run what would.
@@ -41,6 +53,9 @@ type Report struct {
 	Expired   int        `json:"expired"`
 	Skipped   int        `json:"skipped"`
 	Reasons   []*Skipped `json:"reasons"`
+
+	Deleted   int      `json:"deleted"`             // by Prune; not part of Matched
+	Unmatched []string `json:"unmatched,omitempty"` // patterns that no key of the source matches
 
 	Converted int `json:"converted"` // of those copied or replaced, as redis-cell's keys
 	LikeCell  int `json:"-"`         // strings that look like redis-cell's and were not converted
@@ -56,80 +71,160 @@ type Skipped struct {
 	Keys   []string `json:"keys"`
 }
 
+// run is one import in progress.
+type run struct {
+	Options
+	to      *target
+	earlier *history
+	report  *Report
+	unused  []string        // the patterns that have not matched yet
+	found   map[string]bool // the matching keys so far, because SCAN can repeat one; false if it has expired
+}
+
 // Run imports the matching keys. After an error, the report covers the batches before it.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	report := &Report{Reasons: []*Skipped{}}
-	to := &target{client: o.Target, db: o.DB}
-	if err := to.check(ctx); err != nil {
-		return report, err
+	r := &run{
+		Options: o,
+		to:      &target{client: o.Target, db: o.DB, fence: o.Fence},
+		earlier: &history{},
+		report:  &Report{Reasons: []*Skipped{}},
+		unused:  slices.Clone(o.Match),
+		found:   map[string]bool{},
 	}
-	masters, err := o.Source.masters(ctx)
+	return r.report, r.importAll(ctx)
+}
+
+func (r *run) importAll(ctx context.Context) error {
+	if err := r.to.check(ctx); err != nil {
+		return err
+	}
+	masters, err := r.Source.masters(ctx)
 	if err != nil {
-		return report, err
+		return err
 	}
-	earlier, err := readHistory(ctx, to, o.Source)
-	if hasPrefix(err, "NOPERM", "key is too long", "this feature is not available") {
-		report.Unrecorded = fmt.Errorf("the key %s: %w", earlier.key, err)
-	} else if err != nil {
-		return report, fmt.Errorf("limitd, at the key %s: %w", earlier.key, err)
+	if err := r.loadHistory(ctx); err != nil {
+		return err
 	}
+	var readers []*reader
 	for _, m := range masters {
-		if err := o.importNode(ctx, m.addr, to, earlier, report); err != nil {
-			return report, err
+		from := &reader{addr: m.addr, redis: r.Source.connect(m.addr), cell: r.Cell}
+		defer from.redis.Close()
+		readers = append(readers, from)
+		if err := r.importNode(ctx, from); err != nil {
+			return err
 		}
 	}
 	// A key that moves to a node that was scanned already is never seen.
-	after, err := o.Source.masters(ctx)
-	if err == nil && !slices.Equal(masters, after) {
-		err = errors.New("the source cluster moved slots during the import, so keys may be missing; run it again")
+	after, err := r.Source.masters(ctx)
+	if err != nil {
+		return err
 	}
-	if err == nil && !o.DryRun && report.Matched > 0 && report.Unrecorded == nil {
-		report.Unrecorded = earlier.record(ctx, o.Match)
+	if !slices.Equal(masters, after) {
+		return errors.New("the source cluster moved slots during the import, so keys may be missing; run it again")
 	}
-	return report, err
-}
-
-func (o *Options) importNode(ctx context.Context, addr string, to *target, earlier *history, report *Report) error {
-	from := &reader{redis: o.Source.connect(addr), cell: o.Cell}
-	defer from.redis.Close()
-	for cursor, more := uint64(0), true; more; more = cursor != 0 {
-		var keys []string
-		var err error
-		if keys, cursor, err = from.redis.Scan(ctx, cursor, o.Match, scanCount).Result(); err != nil {
-			return sourceError(addr, err)
+	r.report.Unmatched = r.unused
+	if r.Prune {
+		if err := r.prune(ctx, readers); err != nil {
+			return err
 		}
-		slices.Sort(keys)
-		entries, err := from.measure(ctx, slices.Compact(keys))
-		if err != nil {
-			return sourceError(addr, err)
-		}
-		for _, batch := range batches(entries, maxBatchLength, func(e *entry) int { return e.length }) {
-			if err := from.read(ctx, batch); err != nil {
-				return sourceError(addr, err)
-			}
-			for _, part := range batches(batch, maxBatchBytes, (*entry).bytes) {
-				if err := o.store(ctx, to, earlier, part); err != nil {
-					return err
-				}
-				report.add(part)
-			}
-		}
-		o.Progress(report)
+	}
+	if r.KeysOnly {
+		return nil
+	}
+	if !r.DryRun && r.report.Matched > 0 && r.report.Unrecorded == nil {
+		used := slices.DeleteFunc(slices.Clone(r.Match), func(p string) bool { return slices.Contains(r.unused, p) })
+		r.report.Unrecorded = r.earlier.record(ctx, used)
 	}
 	return nil
 }
 
-func (o *Options) store(ctx context.Context, to *target, earlier *history, entries []*entry) error {
-	if err := to.compare(ctx, pending(entries), o.Replace); err != nil {
-		return err
-	}
-	if !o.Replace {
-		earlier.skipAbsent(entries)
-	}
-	if o.DryRun {
+func (r *run) loadHistory(ctx context.Context) (err error) {
+	if r.KeysOnly {
 		return nil
 	}
-	return to.write(ctx, pending(entries))
+	r.earlier, err = readHistory(ctx, r.to, r.Source)
+	if hasPrefix(err, "NOPERM", "key is too long", "this feature is not available") {
+		r.report.Unrecorded = fmt.Errorf("the key %s: %w", r.earlier.key, err)
+	} else if err != nil {
+		return fmt.Errorf("limitd, at the key %s: %w", r.earlier.key, err)
+	}
+	return nil
+}
+
+func (r *run) importNode(ctx context.Context, from *reader) error {
+	filter := patterns(r.Match).filter()
+	var selected []string
+	for cursor, more := uint64(0), true; more; more = cursor != 0 {
+		keys, next, err := from.redis.Scan(ctx, cursor, filter, scanCount).Result()
+		if err != nil {
+			return sourceError(from.addr, err)
+		}
+		cursor = next
+		selected = append(selected, r.selectKeys(keys)...)
+		if len(selected) >= batchKeys || cursor == 0 {
+			if err := r.importKeys(ctx, from, selected); err != nil {
+				return err
+			}
+			selected = nil
+		}
+		if r.Progress != nil {
+			r.Progress(r.report)
+		}
+	}
+	return nil
+}
+
+// selectKeys returns the keys that match and are new, and remembers them.
+func (r *run) selectKeys(keys []string) (selected []string) {
+	for _, key := range keys {
+		_, repeated := r.found[key]
+		if repeated || strings.HasPrefix(key, mirrorPrefix) {
+			continue
+		}
+		if !patterns(r.Match).match(key) {
+			continue
+		}
+		r.found[key] = true
+		r.unused = slices.DeleteFunc(r.unused, func(p string) bool { return patterns{p}.match(key) })
+		selected = append(selected, key)
+	}
+	return selected
+}
+
+func (r *run) importKeys(ctx context.Context, from *reader, keys []string) error {
+	slices.Sort(keys)
+	entries, err := from.measure(ctx, keys)
+	if err != nil {
+		return sourceError(from.addr, err)
+	}
+	for _, batch := range batches(entries, maxBatchLength, func(e *entry) int { return e.length }) {
+		if err := from.read(ctx, batch); err != nil {
+			return sourceError(from.addr, err)
+		}
+		for _, part := range batches(batch, maxBatchBytes, (*entry).bytes) {
+			if err := r.store(ctx, part); err != nil {
+				return err
+			}
+			r.report.add(part)
+		}
+	}
+	for _, e := range entries {
+		r.found[e.key] = e.outcome != expired
+	}
+	return nil
+}
+
+func (r *run) store(ctx context.Context, entries []*entry) error {
+	if err := r.to.compare(ctx, pending(entries), r.Replace); err != nil {
+		return err
+	}
+	if !r.Replace {
+		r.earlier.skipAbsent(entries)
+	}
+	if r.DryRun {
+		return nil
+	}
+	return r.to.write(ctx, pending(entries), r.Replace)
 }
 
 // batches splits a list so that each part weighs at most limit, or is one item.

@@ -14,6 +14,7 @@ import (
 
 // reader reads keys from one node of the source. It sends no command that writes.
 type reader struct {
+	addr        string
 	redis       *redis.Client
 	cell        bool
 	noFieldTTLs bool // the server is older than Redis 7.4

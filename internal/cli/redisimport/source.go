@@ -85,11 +85,22 @@ func (f TLSFiles) config(host string) (config *tls.Config, err error) {
 	return config, err
 }
 
+// Addr returns the host and port.
+func (s Source) Addr() string { return s.addr }
+
+// Dial opens a connection, with TLS if the URL asks for it, and does not log in.
+func (s Source) Dial(ctx context.Context) (net.Conn, error) { return client.Dial(ctx, s.addr, s.tls) }
+
+// Connect returns a client that logs in, selects the URL's database and honours the deadlines of
+// contexts. It sends a command again once if the connection breaks.
+func (s Source) Connect() *redis.Client { return s.connect(s.addr) }
+
 func (s Source) connect(addr string) *redis.Client {
 	return redis.NewClient(&redis.Options{
 		Addr: addr, Username: s.user, Password: s.password, DB: s.DB,
 		Dialer:   func(ctx context.Context, _, addr string) (net.Conn, error) { return client.Dial(ctx, addr, s.tls) },
 		Protocol: 2, DisableIdentity: true, DialerRetries: 1, MaxRetries: 1, ReadTimeout: 30 * time.Second,
+		ContextTimeoutEnabled: true,
 		// Otherwise the library looks the name up again, for up to 2 s.
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})

@@ -1,6 +1,7 @@
 package redisimport
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -22,6 +23,8 @@ const (
 	stagingElements  = 256 // of one command
 	stagingArguments = 256 << 10
 
+	transactionKeys = 500
+
 	reasonDiffers = "exists in limitd with another value or TTL; --replace overwrites it"
 )
 
@@ -29,6 +32,7 @@ const (
 type target struct {
 	client client.Client
 	db     int
+	fence  []any
 }
 
 func (t *target) check(ctx context.Context) error {
@@ -66,10 +70,77 @@ func (t *target) send(ctx context.Context, entries []*entry, commands func(*entr
 	return replies, flat[0].Err()
 }
 
-// each is send, which passes on the replies of each entry that had no error. An error that
-// concerns one key skips it, and any other ends the import.
+// do sends one command.
+func (t *target) do(ctx context.Context, command ...any) (any, error) {
+	replies, err := t.send(ctx, []*entry{{}}, func(*entry) [][]any { return [][]any{command} })
+	if err != nil {
+		return nil, err
+	}
+	return replies[0][0].Result()
+}
+
+// change is each for commands that change the application's keys. They run in transactions, behind the fence.
+func (t *target) change(ctx context.Context, entries []*entry, commands func(*entry) [][]any, use func(*entry, []*redis.Cmd)) error {
+	const mentions = 5 // of a key in its commands, at most
+	weight := func(e *entry) int { return max(maxBatchBytes/transactionKeys, e.bytes()+mentions*len(e.key)) }
+	for _, part := range batches(entries, maxBatchBytes, weight) {
+		all, err := t.transact(ctx, part, commands)
+		if err != nil {
+			return err
+		}
+		if err := deliver(part, all, use); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// transact is send in one transaction.
+func (t *target) transact(ctx context.Context, entries []*entry, commands func(*entry) [][]any) ([][]*redis.Cmd, error) {
+	var queued [][]any
+	if t.fence != nil {
+		queued = append(queued, t.fence)
+	}
+	ends := []int{len(queued)}
+	for _, e := range entries {
+		queued = append(queued, commands(e)...)
+		ends = append(ends, len(queued))
+	}
+	sent, err := t.send(ctx, []*entry{{}}, func(*entry) [][]any { return slices.Concat([][]any{{"MULTI"}}, queued, [][]any{{"EXEC"}}) })
+	if err != nil {
+		return nil, err
+	}
+	results, err := sent[0][len(queued)+1].Slice()
+	if err == redis.Nil {
+		return nil, ErrFenced
+	}
+	if len(results) != len(queued) {
+		return nil, fmt.Errorf("limitd: %w", cmp.Or(firstError(sent[0]), errors.New("the reply to EXEC is invalid")))
+	}
+	var flat []*redis.Cmd
+	for _, result := range results {
+		failed, _ := result.(error)
+		flat = append(flat, redis.NewCmdResult(result, failed))
+	}
+	replies := make([][]*redis.Cmd, len(entries))
+	for i := range entries {
+		replies[i] = flat[ends[i]:ends[i+1]]
+	}
+	return replies, firstError(flat[:ends[0]])
+}
+
+// each sends the commands of all entries and delivers the replies.
 func (t *target) each(ctx context.Context, entries []*entry, commands func(*entry) [][]any, use func(*entry, []*redis.Cmd)) error {
 	all, err := t.send(ctx, entries, commands)
+	if err != nil {
+		return err
+	}
+	return deliver(entries, all, use)
+}
+
+// deliver passes on the replies of each entry that had no error. An error that concerns one key
+// skips it, and any other ends the import.
+func deliver(entries []*entry, all [][]*redis.Cmd, use func(*entry, []*redis.Cmd)) (err error) {
 	for i, replies := range all {
 		switch e, failed := entries[i], firstError(replies); {
 		case failed == nil:
@@ -129,16 +200,16 @@ func (t *target) compare(ctx context.Context, entries []*entry, replace bool) er
 	return err
 }
 
-// write makes each key appear at once, with its TTL. Unless the entry replaces a key, a key that
-// has appeared meanwhile stays.
-func (t *target) write(ctx context.Context, entries []*entry) error {
+// write makes each key appear at once, with its TTL. A key that has appeared meanwhile stays,
+// unless replace is set.
+func (t *target) write(ctx context.Context, entries []*entry, replace bool) error {
 	suffix := ":import:" + rand.Text()[:12]
 	err := t.each(ctx, entries, func(e *entry) [][]any { return e.stage(e.key + suffix) }, func(*entry, []*redis.Cmd) {})
 	if err != nil {
 		return err
 	}
-	return t.each(ctx, pending(entries), func(e *entry) [][]any { return e.publish(e.key + suffix) }, func(e *entry, replies []*redis.Cmd) {
-		if e.outcome == toCopy && !e.published(replies[len(replies)-1]) {
+	return t.change(ctx, pending(entries), func(e *entry) [][]any { return e.publish(e.key+suffix, replace) }, func(e *entry, replies []*redis.Cmd) {
+		if !replace && !e.published(replies) {
 			e.skip(reasonDiffers)
 		}
 	})
@@ -172,8 +243,8 @@ func (e *entry) stage(name string) (commands [][]any) {
 }
 
 // publish returns the commands that create the key.
-func (e *entry) publish(staged string) [][]any {
-	left, replace := max(time.Until(e.expires), time.Millisecond), e.outcome == toReplace
+func (e *entry) publish(staged string, replace bool) [][]any {
+	left := max(time.Until(e.expires), time.Millisecond)
 	switch e.kind {
 	case stringKind:
 		args := []any{"SET", e.key, e.items[0]}
@@ -189,7 +260,7 @@ func (e *entry) publish(staged string) [][]any {
 		// then, which takes the whole capacity, so it is denied if the key has been charged.
 		charge := []any{"CL.THROTTLE", e.key, left.Nanoseconds() - 1, int64(time.Second), 1, left.Nanoseconds()}
 		if replace {
-			return [][]any{{"MULTI"}, {"DEL", e.key}, charge, {"EXEC"}}
+			return [][]any{{"DEL", e.key}, charge}
 		}
 		return [][]any{charge}
 	}
@@ -200,17 +271,17 @@ func (e *entry) publish(staged string) [][]any {
 	if replace {
 		rename = "RENAME"
 	}
-	return [][]any{{"MULTI"}, expire, {rename, staged, e.key}, {"DEL", staged}, {"EXEC"}}
+	return [][]any{expire, {rename, staged, e.key}, {"DEL", staged}}
 }
 
-// published reads the last reply to the commands of publish, for an entry that replaces nothing.
-func (e *entry) published(reply *redis.Cmd) bool {
-	if e.kind == stringKind {
-		return reply.Err() == nil
-	}
-	results, _ := reply.Int64Slice()
-	if e.kind == cellKind {
+// published reads the replies to the commands of publish, if they were to replace nothing.
+func (e *entry) published(replies []*redis.Cmd) bool {
+	switch e.kind {
+	case stringKind:
+		return replies[0].Val() != nil
+	case cellKind:
+		results, _ := replies[0].Int64Slice()
 		return len(results) > 0 && results[0] == 0
 	}
-	return len(results) > 1 && results[1] == 1
+	return integer(replies[1]) == 1
 }
