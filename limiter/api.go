@@ -187,6 +187,12 @@ const (
 	CommandScriptLoad     = call.CommandScriptLoad
 	CommandScriptExists   = call.CommandScriptExists
 	CommandScriptFlush    = call.CommandScriptFlush
+	CommandFCall          = call.CommandFCall
+	CommandFCallRO        = call.CommandFCallRO
+	CommandFunctionLoad   = call.CommandFunctionLoad
+	CommandFunctionList   = call.CommandFunctionList
+	CommandFunctionDelete = call.CommandFunctionDelete
+	CommandFunctionFlush  = call.CommandFunctionFlush
 )
 
 // Bounds and markers of the operations on callers.

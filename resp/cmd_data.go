@@ -65,9 +65,12 @@ func scriptCommands() []*command {
 				args: []argument{{name: "script", kind: "string"}}, summary: "Caches a script and returns its SHA-1."},
 			{name: "script|exists", arity: -3, ask: generic(limiter.CommandScriptExists), needs: MayScript, flags: "readonly noscript",
 				args: []argument{{name: "sha1", kind: "string", multiple: true}}, summary: "Reports which scripts are cached."},
-			{name: "script|flush", arity: -2, ask: scriptFlush, needs: MayAdmin, flags: "write noscript", summary: "Empties the cache."},
+			{name: "script|flush", arity: -2, ask: flushCode(limiter.CommandScriptFlush, "SCRIPT FLUSH only support SYNC|ASYNC option"), needs: MayAdmin, flags: "write noscript", summary: "Empties the cache."},
 			{name: "script|kill", arity: 2, run: scriptKill, needs: MayScript, flags: "noscript", summary: "Does nothing: a script stops at its budget."},
 		}},
+		eval(limiter.CommandFCall, "function", "write ", "Runs a function on the leader, in one transaction.").addedIn("0.7.0"),
+		eval(limiter.CommandFCallRO, "function", "readonly ", "Runs a function that has the flag no-writes.").addedIn("0.7.0"),
+		functionCommand().addedIn("0.7.0"),
 	}
 	for _, cmd := range list {
 		cmd.group, cmd.since = "scripting", cmp.Or(cmd.since, "0.2.0")
@@ -75,13 +78,33 @@ func scriptCommands() []*command {
 	return list
 }
 
+func functionCommand() *command {
+	return &command{name: "function", arity: -2, summary: "Commands about libraries of functions.", later: []string{"dump", "restore", "stats"}, subs: []*command{
+		{name: "function|load", arity: -3, ask: generic(limiter.CommandFunctionLoad), needs: MayScript, flags: "write denyoom noscript",
+			args:    []argument{{name: "replace", kind: "pure-token", token: "REPLACE", optional: true}, {name: "code", kind: "string"}},
+			summary: "Stores a library and returns its name."},
+		{name: "function|list", arity: -2, ask: generic(limiter.CommandFunctionList), needs: MayScript, flags: "readonly noscript",
+			args:    []argument{{name: "pattern", kind: "pattern", token: "LIBRARYNAME", optional: true}, {name: "withcode", kind: "pure-token", token: "WITHCODE", optional: true}},
+			summary: "Lists libraries and their functions."},
+		{name: "function|delete", arity: 3, ask: generic(limiter.CommandFunctionDelete), needs: MayScript, flags: "write noscript",
+			args: []argument{{name: "library", kind: "string"}}, summary: "Deletes a library."},
+		{name: "function|flush", arity: -2, ask: flushCode(limiter.CommandFunctionFlush, "FUNCTION FLUSH only supports SYNC|ASYNC option"),
+			needs: MayAdmin, flags: "write noscript", summary: "Deletes the libraries of all users."},
+		{name: "function|kill", arity: 2, run: scriptKill, needs: MayScript, flags: "noscript", summary: "Does nothing: a function stops at its budget."},
+	}}
+}
+
 func keysOfScript(args [][]byte) [][]byte { return data.CountedKeys(args[2:]) }
 
-func scriptFlush(c *client, args [][]byte) error {
-	if len(args) > 3 || len(args) == 3 && !wire.Is(args[2], "sync") && !wire.Is(args[2], "async") {
-		return errors.New("SCRIPT FLUSH only support SYNC|ASYNC option")
+// flushCode makes SCRIPT FLUSH or FUNCTION FLUSH.
+func flushCode(name, usage string) func(*client, [][]byte) error {
+	return func(c *client, args [][]byte) error {
+		hasMode := len(args) == 3 && (wire.Is(args[2], "sync") || wire.Is(args[2], "async"))
+		if len(args) > 2 && !hasMode {
+			return errors.New(usage)
+		}
+		return generic(name)(c, args)
 	}
-	return generic(limiter.CommandScriptFlush)(c, args)
 }
 
 func scriptKill(_ *client, dst []byte, _ [][]byte) []byte {

@@ -29,7 +29,7 @@ var differences = []difference{
 	lines("these came with Redis 7.2 and 7.4, and client libraries send them",
 		"CLIENT SETINFO LIB-NAME x", "CLIENT SETINFO LIB-VER 1", "CLIENT NO-TOUCH ON", "CLIENT KILL MAXAGE 1000"),
 	lines("limitd does not have the command; a client that probes for it finds the text of Redis for unknown commands",
-		"PFCOUNT a", "FCALL x 0", "RANDOMKEY", "COMMAND GETKEYS PFCOUNT a"),
+		"PFCOUNT a", "RANDOMKEY", "COMMAND GETKEYS PFCOUNT a"),
 	lines("limitd does not have the command, and says what to use instead",
 		"DEBUG SLEEP 0", "MONITOR", "SHUTDOWN ABORT", "REPLICAOF NO ONE", "SLAVEOF NO ONE", "FAILOVER ABORT"),
 	lines("limitd does not have the subcommand, and says so",

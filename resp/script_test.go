@@ -77,6 +77,7 @@ var scriptUsers = map[string]*User{
 	"support":  {Name: "support", May: MayPolicy, Policies: []string{"a*"}},
 	"library":  {Name: "library", May: MayData | MayScript, Keys: []string{"mine:*"}},
 	"no-keys":  {Name: "no-keys", May: MayData | MayScript, Policies: []string{"*"}},
+	"no-data":  {Name: "no-data", May: MayScript},
 	"helpdesk": {Name: "helpdesk", May: MaySupport | MayRead, Policies: []string{"a*"}},
 	"deploy":   {Name: "deploy", May: MayPolicy},
 }

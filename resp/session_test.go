@@ -227,7 +227,7 @@ func TestTableIsComplete(t *testing.T) {
 			t.Errorf("%s is not found", cmd.name)
 		}
 	}
-	for _, name := range []string{"throttle", "sentinel", "fcall", "sync", "monitor", "", strings.Repeat("x", 100)} {
+	for _, name := range []string{"throttle", "sentinel", "pfcount", "sync", "monitor", "", strings.Repeat("x", 100)} {
 		if table.find([]byte(name)) != nil {
 			t.Errorf("%q must stay unknown", name)
 		}

@@ -110,18 +110,23 @@ func (in *input) parse() {
 
 var hashSeed = maphash.MakeSeed()
 
-// noteKind adds a command to in.kind. All commands whose names begin with EVAL take the script first.
+// noteKind adds a command to in.kind.
 func (in *input) noteKind(args [][]byte) {
 	if len(in.sizes) == 0 {
 		in.kind = 0
 	}
 	significant := min(1, len(args))
-	if len(args) > 1 && len(args[0]) >= 4 && wire.Is(args[0][:4], "eval") {
+	if len(args) > 1 && namesScript(args[0]) {
 		significant = 2
 	}
 	for _, arg := range args[:significant] {
 		in.kind = 31*in.kind + maphash.Bytes(hashSeed, arg)
 	}
+}
+
+// namesScript reports whether the first argument of a command is a script, its hash or a function's name.
+func namesScript(command []byte) bool {
+	return wire.Is(command[:min(len(command), 4)], "eval") || wire.Is(command[:min(len(command), 5)], "fcall")
 }
 
 // appendArgs appends a command as an array, unless it is empty.

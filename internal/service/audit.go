@@ -73,6 +73,9 @@ func (s *Service) auditCommand(u *auth.User, c *limiter.Call, err error) {
 	if len(args) > 0 && string(args[0]) == limiter.CommandScriptFlush {
 		s.Audit(u, "script flush", err)
 	}
+	if len(args) > 0 && string(args[0]) == limiter.CommandFunctionFlush {
+		s.Audit(u, "function flush", err)
+	}
 	if c.Needs() != 0 { // it is not administration
 		return
 	}

@@ -127,7 +127,7 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 var trafficCommands = []string{
 	"rl.take", "rl.takeall", "rl.check", "rl.reserve", "rl.lease", "cl.throttle",
 	"http.take", "http.check", "http.lease", "http.auth", "grpc.ratelimit",
-	"eval", "evalsha", "eval_ro", "evalsha_ro", "exec", "del", "unlink", "exists", "type", "ttl", "pttl",
+	"eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro", "exec", "del", "unlink", "exists", "type", "ttl", "pttl",
 }
 
 func isTraffic(command string) bool {

@@ -21,8 +21,11 @@ const chunkName = "user_script"
 type Program struct {
 	ReadOnly bool // it declares the flag no-writes
 
-	sha  string
+	name string // in errors: the SHA-1, or the name of the function
 	main function
+
+	isLibrary bool // main registers functions
+	isCall    bool // then the function with that name is called
 }
 
 // SHA returns the name of a script: its SHA-1 in hexadecimal.
@@ -32,29 +35,37 @@ func SHA(source []byte) string {
 }
 
 // Compile compiles a script. The error is a reply, with its prefix.
-func Compile(source []byte) (p *Program, err error) {
-	defer func() {
-		if cause := recover(); cause != nil {
-			text := strings.Join(strings.Fields(fmt.Sprintf("%.256v", cause)), " ")
-			p, err = nil, errors.New("ERR Error compiling script (new function): "+text)
-		}
-	}()
+func Compile(source []byte) (*Program, error) {
 	if len(source) > MaxSource {
 		return nil, fmt.Errorf("ERR a script has at most %d bytes, not %d", MaxSource, len(source))
 	}
-	p = &Program{sha: SHA(source)}
+	p := &Program{name: SHA(source)}
 	if line, _, _ := bytes.Cut(source, []byte("\n")); bytes.HasPrefix(line, []byte("#!")) {
-		if source, err = source[len(line):], p.readShebang(strings.Fields(string(line))); err != nil {
+		if err := p.readShebang(strings.Fields(string(line))); err != nil {
 			return nil, err
 		}
+		source = source[len(line):]
 	}
+	if problem := p.compile(source); problem != "" {
+		return nil, errors.New("ERR Error compiling script (new function): " + problem)
+	}
+	return p, nil
+}
+
+// compile sets p.main, or returns what is wrong with the source.
+func (p *Program) compile(source []byte) (problem string) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			problem = strings.Join(strings.Fields(fmt.Sprintf("%.256v", cause)), " ")
+		}
+	}()
 	chunk, err := parse.Parse(bytes.NewReader(source), chunkName)
 	if err != nil {
 		panic(err)
 	}
 	c := compiler{visible: map[string]*variable{}, names: map[any]bool{}}
 	p.main.proto, _ = c.prototype(&ast.FunctionExpr{ParList: &ast.ParList{HasVargs: true}, Stmts: chunk})
-	return p, nil
+	return ""
 }
 
 func (p *Program) readShebang(words []string) error {

@@ -21,10 +21,14 @@ func (vm *VM) raise(format string, args ...any) {
 }
 
 func (vm *VM) where() string {
-	if vm.line == 0 {
-		return chunkName
+	chunk := chunkName
+	if vm.inLibrary {
+		chunk = libraryChunkName
 	}
-	return fmt.Sprintf("%s:%d", chunkName, vm.line)
+	if vm.line == 0 {
+		return chunk
+	}
+	return fmt.Sprintf("%s:%d", chunk, vm.line)
 }
 
 // maxProtected bounds the nesting of pcall.
@@ -57,7 +61,7 @@ func (vm *VM) protected(fn value, args []value) (results []value, cause value) {
 	return vm.pop(before.top), value{}
 }
 
-var position = regexp.MustCompile(`^` + chunkName + `:\d+`)
+var position = regexp.MustCompile(`^(` + chunkName + `|` + libraryChunkName + `):\d+`)
 
 const errInternal = "ERR internal error"
 
@@ -65,7 +69,7 @@ const errInternal = "ERR internal error"
 func (vm *VM) failure(p *Program, cause any) data.Reply {
 	switch cause := cause.(type) {
 	case overBudget:
-		return data.Error("ERR script exceeded its budget of " + string(cause) + "; nothing was written. script: " + p.sha)
+		return data.Error("ERR script exceeded its budget of " + string(cause) + "; nothing was written. script: " + p.name)
 	case thrown:
 		where := vm.where()
 		text, ok := stringField(cause.value, "err")
@@ -74,8 +78,11 @@ func (vm *VM) failure(p *Program, cause any) data.Reply {
 			text = "ERR " + message
 			where = cmp.Or(position.FindString(message), where)
 		}
-		return data.Error(fmt.Sprintf("%.1024s script: %s, on @%s.", text, p.sha, where))
+		if vm.registry != nil {
+			return data.Error(fmt.Sprintf("ERR Error registering functions: %.1024s", text))
+		}
+		return data.Error(fmt.Sprintf("%.1024s script: %s, on @%s.", text, p.name, where))
 	}
 	// A bug in limitd fails the script. If it ended the node, a retry would end the next leader too.
-	return data.Error(fmt.Sprintf("%s: %.256s script: %s, on @%s.", errInternal, fmt.Sprint(cause), p.sha, vm.where()))
+	return data.Error(fmt.Sprintf("%s: %.256s script: %s, on @%s.", errInternal, fmt.Sprint(cause), p.name, vm.where()))
 }

@@ -16,6 +16,7 @@ var sharedGlobals = func() *table {
 		"LOG_DEBUG": number(0), "LOG_VERBOSE": number(1), "LOG_NOTICE": number(2), "LOG_WARNING": number(3),
 		"REPL_ALL": number(3), "REDIS_VERSION": str("7.4.0"), "REDIS_VERSION_NUM": number(0x070400),
 	})
+	redis.meta = readOnlyTable(redisMeta, nil)
 	return readOnlyTable(baseLibrary, map[string]value{
 		"_VERSION": str("Lua 5.1"),
 		"next":     nextEntry.value(),
@@ -58,13 +59,16 @@ func newGlobals() *table {
 
 // global compiles the reading of a global that is not one of sharedGlobals.
 func global(name string, line int) expression {
-	switch name {
-	case "KEYS":
-		return func(vm *VM) value { return vm.keys }
-	case "ARGV":
-		return func(vm *VM) value { return vm.argv }
-	}
-	return func(vm *VM) value { // few scripts use _G, so it is brought up to date only here
+	isKeys, isArgv := name == "KEYS", name == "ARGV"
+	return func(vm *VM) value {
+		switch {
+		case vm.inLibrary: // it has neither
+		case isKeys:
+			return vm.keys
+		case isArgv:
+			return vm.argv
+		}
+		// Few scripts use _G, so it is brought up to date only here.
 		vm.globals.set(str("KEYS"), vm.keys)
 		vm.globals.set(str("ARGV"), vm.argv)
 		return vm.index(vm.globals.value(), str(name), line)

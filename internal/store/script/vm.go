@@ -13,6 +13,7 @@
 //   - compile*.go: from the syntax tree to closures
 //   - call.go, operators.go, errors.go: what the closures call when they run
 //   - builtin.go, globals.go, lib_*.go, pattern.go: the libraries
+//   - functions.go: Redis Functions
 //   - budget.go: the limits of a run, which every loop in this package must count against
 package script
 
@@ -38,6 +39,7 @@ type Result struct {
 	OverBudget bool
 	Steps      int           // all its work; can exceed the budget
 	Time       time.Duration // that has elapsed
+	Functions  []Function    // that a program from [CompileLibrary] has registered
 }
 
 // VM runs one script at a time.
@@ -63,6 +65,9 @@ type runState struct {
 	seed       uint64
 	random     rand.PCG
 	reserved   int // slots of the stack that have been used
+
+	inLibrary bool
+	registry  *registry // only while the body of a library runs
 
 	returned   []value  // by flowReturn, or the arguments of flowTailCall
 	tailCallee value    // of flowTailCall
@@ -105,6 +110,9 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 	vm.host = host
 	vm.seed = rand.Uint64()
 	vm.random.Seed(vm.seed, 0)
+	if p.isLibrary {
+		return vm.runLibrary(p, keys, args)
+	}
 	vm.keys = vm.stringList(keys)
 	vm.argv = vm.stringList(args)
 	returned := vm.callBack(p.main.value())

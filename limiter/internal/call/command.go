@@ -31,6 +31,13 @@ const (
 	CommandScriptLoad   = "script.load"
 	CommandScriptExists = "script.exists"
 	CommandScriptFlush  = "script.flush"
+
+	CommandFCall          = "fcall"
+	CommandFCallRO        = "fcall_ro"
+	CommandFunctionLoad   = "function.load"
+	CommandFunctionList   = "function.list"
+	CommandFunctionDelete = "function.delete"
+	CommandFunctionFlush  = "function.flush"
 )
 
 // CommandInfo is a row of the command table. A command runs on the leader, and an error reply
@@ -66,6 +73,7 @@ const (
 	NoScript ScriptBy = iota
 	BySource
 	BySHA
+	ByName // of a function
 )
 
 // documentUse says which policy document a command waits for, if it is still being compiled.
@@ -131,6 +139,13 @@ var commands = map[string]*CommandInfo{
 	CommandScriptLoad:   {Since: fsm.VersionTxn, Needs: auth.MayScript, args: 1},
 	CommandScriptExists: {Since: fsm.VersionTxn, Needs: auth.MayScript, ReadOnly: true},
 	CommandScriptFlush:  {Since: fsm.VersionTxn, Needs: auth.MayAdmin},
+
+	CommandFCall:          {Since: fsm.VersionFunctions, Needs: auth.MayScript, args: 2, Script: ByName, frees: true},
+	CommandFCallRO:        {Since: fsm.VersionFunctions, Needs: auth.MayScript, args: 2, Script: ByName, ReadOnly: true},
+	CommandFunctionLoad:   {Since: fsm.VersionFunctions, Needs: auth.MayScript, args: 1},
+	CommandFunctionList:   {Since: fsm.VersionFunctions, Needs: auth.MayScript, ReadOnly: true},
+	CommandFunctionDelete: {Since: fsm.VersionFunctions, Needs: auth.MayScript, args: 1},
+	CommandFunctionFlush:  {Since: fsm.VersionFunctions, Needs: auth.MayAdmin},
 }
 
 func init() {
@@ -224,7 +239,7 @@ func commandKeys(c *Call, i int) ([]byte, bool) {
 	return c.Body.Args[at], true
 }
 
-// commandVariant tells commands apart by their name, and scripts by their text or hash.
+// commandVariant tells commands apart by their name, and scripts by their text, hash or name.
 func commandVariant(c *Call) uint64 {
 	args := c.Body.Args
 	switch {

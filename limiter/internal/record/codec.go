@@ -94,6 +94,13 @@ func (r *reader) bytes() []byte { return r.take(r.count()) }
 
 func (r *reader) string() string { return string(r.bytes()) }
 
+func (r *reader) strings() (all []string) {
+	for range r.count() {
+		all = append(all, r.string())
+	}
+	return all
+}
+
 func (r *reader) varints() (all []int64) {
 	for range r.count() {
 		all = append(all, r.varint())
@@ -120,6 +127,14 @@ func appendCount(dst []byte, n int) []byte { return binary.AppendUvarint(dst, ui
 
 func appendBytes[T string | []byte](dst []byte, b T) []byte {
 	return append(appendCount(dst, len(b)), b...)
+}
+
+func appendStrings(dst []byte, all []string) []byte {
+	dst = appendCount(dst, len(all))
+	for _, s := range all {
+		dst = appendBytes(dst, s)
+	}
+	return dst
 }
 
 // AppendBytes appends a field with its length, as records have it. It also serves to build keys and

@@ -49,6 +49,8 @@ var (
 	LevelSubkey           = []byte{246} // SystemSpace: Level
 	LoadedScriptSubkey    = []byte{247} // SystemSpace: a script's source, or under the empty key their names
 	EvaluatedScriptSubkey = []byte{248} // likewise
+	LibrarySubkey         = []byte{233} // SystemSpace: Library, or under the empty key Libraries
+	FunctionSubkey        = []byte{234} // SystemSpace: Callable
 	ReceiptSubkey         = []byte{249} // SystemSpace: Receipt
 	ReportedSubkey        = []byte{250} // SystemSpace: Reported
 	BackupSubkey          = []byte{237} // SystemSpace: Backup, under the empty key

@@ -28,6 +28,8 @@ type program struct {
 	sha      []byte
 	excerpt  string
 	finishes bool // by its last run
+
+	functions map[string]*program // of a library: those that have been called
 }
 
 const (
@@ -48,16 +50,25 @@ func shaOf(c *call.Call) []byte {
 	return name
 }
 
-// eval takes the arguments of EVAL or EVALSHA.
-func (r *Runner) eval(c *call.Call, args [][]byte) call.Reply {
+// keyCount reads the number of keys from the arguments of EVAL or FCALL, or returns the text of an error.
+func keyCount(args [][]byte, notInteger string) (keys int64, problem string) {
 	keys, ok := data.ParseInt(args[1])
 	switch {
 	case !ok:
-		return data.Error("ERR value is not an integer or out of range")
+		return 0, notInteger
 	case keys < 0:
-		return data.Error("ERR Number of keys can't be negative")
+		return 0, "ERR Number of keys can't be negative"
 	case keys > int64(len(args)-2):
-		return data.Error("ERR Number of keys can't be greater than number of args")
+		return 0, "ERR Number of keys can't be greater than number of args"
+	}
+	return keys, ""
+}
+
+// eval takes the arguments of EVAL or EVALSHA.
+func (r *Runner) eval(c *call.Call, args [][]byte) call.Reply {
+	keys, problem := keyCount(args, "ERR value is not an integer or out of range")
+	if problem != "" {
+		return data.Error(problem)
 	}
 	sha, source := shaOf(c), args[0]
 	cached := r.hasScript(sha)
@@ -76,11 +87,11 @@ func (r *Runner) eval(c *call.Call, args [][]byte) call.Reply {
 	if !cached { // it runs even if there is no room to cache it
 		r.tx.Try(func() error { return r.cacheScript(evaluatedScripts, sha, source) })
 	}
-	return r.runScript(c, p, args[2:2+keys], args[2+keys:])
+	return r.runScript(c, p, args[2:2+keys], args[2+keys:]).Reply
 }
 
 // runScript discards the script's writes if it fails. They stay if it only returns an error reply.
-func (r *Runner) runScript(c *call.Call, p *program, keys, args [][]byte) call.Reply {
+func (r *Runner) runScript(c *call.Call, p *program, keys, args [][]byte) script.Result {
 	s, steps := r.scripts, script.MaxSteps
 	if s.vm == nil {
 		s.vm = script.New()
@@ -109,12 +120,12 @@ func (r *Runner) runScript(c *call.Call, p *program, keys, args [][]byte) call.R
 	r.tx.AddWork(result.Steps / 4)
 	switch {
 	case result.OverBudget && steps == quickSteps:
-		return data.Error("BUSY script stopped early because scripts keep exceeding their budget; nothing was written, retry later")
+		result.Reply = data.Error("BUSY script stopped early because scripts keep exceeding their budget; nothing was written, retry later")
 	case result.OverBudget:
 		s.paidUpAt = max(s.paidUpAt, r.tx.Now) + runawayCost*int64(max(1, result.Steps/script.MaxSteps))
 		r.tx.AddWork(state.RoundWork)
 	}
-	return result.Reply
+	return result
 }
 
 // maxCompiled bounds the sources whose compiled form the leader keeps, in bytes.
@@ -122,12 +133,17 @@ const maxCompiled = 4 << 20
 
 // compiled returns a script that is ready to run. source is needed only the first time.
 func (r *Runner) compiled(sha, source []byte) (*program, error) {
+	return r.compiledBy(script.Compile, sha, source)
+}
+
+// compiledBy returns the program that is kept under a name, after compiling it if there is none.
+func (r *Runner) compiledBy(compile func([]byte) (*script.Program, error), name, source []byte) (*program, error) {
 	s := r.scripts
-	if p := s.programs[string(sha)]; p != nil {
+	if p := s.programs[string(name)]; p != nil {
 		return p, nil
 	}
 	r.tx.AddWork(1024 + 8*len(source))
-	p, err := script.Compile(source)
+	p, err := compile(source)
 	if err != nil {
 		return nil, err
 	}
@@ -136,6 +152,6 @@ func (r *Runner) compiled(sha, source []byte) (*program, error) {
 		s.programs = map[string]*program{}
 		s.bytes = 0
 	}
-	s.programs[string(sha)] = &program{Program: p, sha: bytes.Clone(sha), excerpt: excerptOf(source)}
-	return s.programs[string(sha)], nil
+	s.programs[string(name)] = &program{Program: p, sha: bytes.Clone(name), excerpt: excerptOf(source)}
+	return s.programs[string(name)], nil
 }

@@ -9,6 +9,7 @@
 //   - A fingerprint is a hash of all records of a key. WATCH takes one and EXEC sends it back, so
 //     the leader keeps no sessions.
 //   - The host runs the commands that a script calls, under the permissions of the script's user.
+//   - A scope is a set of libraries of Redis Functions: the shared one, or that of a restricted user.
 //   - A runaway is a script that has exceeded its budget of steps.
 package scripting
 
@@ -53,6 +54,9 @@ func (r *Runner) Run(c *call.Call) (call.Reply, error) {
 	if cmd.Data != nil {
 		return r.tx.RunData(c.NS, cmd.Data, args), nil
 	}
+	if cmd.Script == call.ByName {
+		return r.callFunction(c, args), nil
+	}
 	if cmd.Script != call.NoScript {
 		return r.eval(c, args), nil
 	}
@@ -75,6 +79,14 @@ func (r *Runner) Run(c *call.Call) (call.Reply, error) {
 		return r.scriptsExist(args), nil
 	case call.CommandScriptFlush:
 		return data.OK, r.flushScripts()
+	case call.CommandFunctionLoad:
+		return r.loadLibrary(c, args)
+	case call.CommandFunctionList:
+		return r.listLibraries(c, args), nil
+	case call.CommandFunctionDelete:
+		return r.deleteLibrary(c, args[0])
+	case call.CommandFunctionFlush:
+		return data.OK, r.flushLibraries()
 	}
 	return call.Reply{}, call.Unsupported
 }
