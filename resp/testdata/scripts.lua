@@ -89,3 +89,26 @@ local nan=0/0 return {nan<=nan, nan>=1, nan==nan, nan~=nan, (pcall(rawset,{},nan
 local m={__le=function() return 1 end} local a,b=setmetatable({},m),setmetatable({},m) return {a<=b, a>=b, (pcall(function() return a<b end))}
 local t=setmetatable({},{__metatable='no'}) return {getmetatable(t), (pcall(setmetatable,t,{})), getmetatable(1) or 0}
 local math,KEYS={floor=function() return 7 end},{'own'} return {math.floor(1), KEYS[1], _G.KEYS[1], _G.math.floor(1.5)}
+local n=0 for i=1,100 do for k,v in pairs{[60]=1,[3600]=2,[86400]=3} do n=n+k*v end end return n
+local q,head,tail,n={},1,0,0 for i=1,5000 do tail=tail+1 q[tail]=i n=n+q[head] q[head]=nil head=head+1 end return {n,#q,next(q)==nil}
+local t={} for i=200,1,-1 do t[i]=i end local all=table.concat(t) table.remove(t,1) table.remove(t,20) table.remove(t,150) table.insert(t,7,'x') return {all,t}
+local t,u={},{} for i=70,1,-1 do t[i]=-i u[i]=i end table.sort(t) return {t,u,#u,cjson.encode(u),unpack(u)}
+local t,n={},0 for i=1,300 do t[i]=i t['k'..i]=i end for k,v in pairs(t) do t[k]=nil n=n+v end t.k200=1 return {n,next(t)}
+local n=0 return {select('#',table.foreach({1,2,x=4},function(k,v) n=n+v end)),n,table.foreach({x=4},function(k,v) return k..v,1 end)}
+local t,s={5,6,7,x=1},'' table.foreachi(t,function(i,v) s=s..i..tostring(v) t[3]=nil t[4]=1 end) return {s,tostring(table.foreachi({1,2},function(i) return i>1 end))}
+return table.foreach({},1)
+return table.foreachi(nil,type)
+local t={} for k,v in string.gfind('a=1, b=2','(%w)=(%w)') do t[#t+1]=v..k end return {t,('xy'):gfind('.')()}
+return {collectgarbage(),collectgarbage('collect'),collectgarbage('stop'),collectgarbage('restart'),collectgarbage('count')>0,type(collectgarbage('step')),collectgarbage('setpause',200),collectgarbage('setstepmul',200)}
+return collectgarbage('all')
+return collectgarbage('step',{})
+local function f(a,...) return {arg.n,tostring(arg[1]),tostring(arg[3])} end return {f(),f(1),f(1,2),f(1,nil,3,4,nil)}
+local arg=1 local function f(...) local was=type(arg) return was,... end local function g() return arg end return {g(),f(2)}
+local o={} function o:f(...) return function() arg.n=arg.n+1 return arg.n end end local a,b=o:f(1,2),o:f() return {a(),a(),b()}
+local function f(arg,...) local function g(...) return ... end return g(unpack(arg)) end return {f(1,2,3)}
+return arg
+return {redis.call('ping','hello'),redis.call('PING',12),redis.call('ping',''),redis.pcall('ping','a','b')}
+return redis.pcall('time','a')
+return {{xpcall(error,function() error('again') end)},{xpcall(error,error)},{xpcall(error,nil)},{xpcall(error,setmetatable({},{__call=type}))},{xpcall(function() return 1 end,2)}}
+return {xpcall(function() error('a',0) end,function(e) if #e<3 then error(e..'b',0) end return e,1 end)}
+return {select('#',xpcall(error,function() end)),xpcall(error,function() redis.call('incrby','k','x') end)}

@@ -25,6 +25,7 @@ func (c *compiler) varargs(e *ast.Comma3Expr) multiple {
 	if !c.fn.variadic {
 		refuse(e, "cannot use '...' outside a vararg function")
 	}
+	c.fn.usesDots = true
 	return func(vm *VM) []value { return vm.stack[vm.varargs:vm.base] }
 }
 

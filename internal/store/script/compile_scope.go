@@ -29,6 +29,7 @@ type compiler struct {
 type scope struct {
 	outer    *scope
 	variadic bool
+	usesDots bool        // it has the expression "..."
 	locals   []*variable // that are alive, by slot
 	slots    int         // the most that were alive
 	deepest  int         // nesting
@@ -42,6 +43,7 @@ type variable struct {
 	name     string
 	owner    *scope
 	slot     int
+	used     bool
 	captured bool
 	shadows  *variable
 }
@@ -106,7 +108,11 @@ func (c *compiler) endScope(first int, body statement) statement {
 // lookup returns the variable of a name, or nil if it is a global.
 func (c *compiler) lookup(name string) *variable {
 	c.names[name] = true
-	return c.visible[name]
+	v := c.visible[name]
+	if v != nil {
+		v.used = true
+	}
+	return v
 }
 
 // localSlot reports whether e is a variable of the present function.
@@ -141,10 +147,40 @@ func (c *compiler) prototype(e *ast.FunctionExpr) (*prototype, []captured) {
 	s := &scope{outer: c.fn, variadic: e.ParList.HasVargs, upvalues: map[*variable]int{}}
 	c.fn = s
 	c.declare(e, e.ParList.Names...)
-	body := c.endScope(0, c.statements(e.Stmts))
+	body := c.endScope(0, c.functionBody(e))
 	c.fn = s.outer
 	nesting := s.deepest - c.depth
 	return &prototype{body: body, params: len(e.ParList.Names), variadic: s.variadic, size: s.slots + nesting}, s.captures
+}
+
+// functionBody gives each variadic function but the script itself the variable arg, as Lua 5.1 does.
+// It is a table of the extra arguments with their number in n, or nil if the function uses "...".
+func (c *compiler) functionBody(e *ast.FunctionExpr) statement {
+	if !c.fn.variadic || c.fn.outer == nil {
+		return c.statements(e.Stmts)
+	}
+	slot := c.declare(e, "arg")
+	body := c.statements(e.Stmts)
+	if !c.fn.locals[slot].used {
+		return body
+	}
+	if c.fn.usesDots {
+		return func(vm *VM) flow {
+			*vm.local(slot) = value{}
+			return body(vm)
+		}
+	}
+	return func(vm *VM) flow {
+		extra := vm.stack[vm.varargs:vm.base]
+		vm.alloc(tableBytes + elementBytes*len(extra))
+		t := vm.newTable(len(extra), 1)
+		for i, v := range extra {
+			t.setElement(i+1, v)
+		}
+		t.set(str("n"), number(len(extra)))
+		*vm.local(slot) = t.value()
+		return body(vm)
+	}
 }
 
 // What a function is charged, in bytes.

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 )
@@ -11,10 +12,11 @@ const maxResults = 8000
 var baseLibrary = library{
 	"assert": assert, "error": raiseValue, "pcall": pcall, "xpcall": xpcall, "select": choose, "unpack": unpack,
 	"tonumber": tonumber, "tostring": tostring, "getmetatable": getmetatable, "setmetatable": setmetatable,
-	"type":   func(c call) []value { return c.result(str(c.anyArg(1).kind.String())) },
-	"pairs":  func(c call) []value { return c.results(nextEntry.value(), c.tableArg(1).value(), value{}) },
-	"ipairs": func(c call) []value { return c.results(nextElement.value(), c.tableArg(1).value(), number(0)) },
-	"rawget": func(c call) []value { return c.result(c.rawGet(c.tableArg(1), c.anyArg(2))) },
+	"collectgarbage": collectgarbage,
+	"type":           func(c call) []value { return c.result(str(c.anyArg(1).kind.String())) },
+	"pairs":          func(c call) []value { return c.results(nextEntry.value(), c.tableArg(1).value(), value{}) },
+	"ipairs":         func(c call) []value { return c.results(nextElement.value(), c.tableArg(1).value(), number(0)) },
+	"rawget":         func(c call) []value { return c.result(c.rawGet(c.tableArg(1), c.anyArg(2))) },
 	"rawset": func(c call) []value {
 		c.rawSet(c.tableArg(1), c.anyArg(2), c.anyArg(3))
 		return c.args[:1]
@@ -72,13 +74,43 @@ func pcall(c call) []value {
 	return c.results(boolean(false), cause)
 }
 
+// maxHandlerCalls bounds how often xpcall calls its handler. As in Lua, the handler also gets its own errors.
+const maxHandlerCalls = 16
+
 func xpcall(c call) []value {
 	handler := c.anyArg(2)
 	results, cause := c.protected(c.arg(1), nil)
 	if results != nil {
 		return results
 	}
-	return c.results(boolean(false), c.callBack(handler, cause))
+	for i := 0; i < maxHandlerCalls && handler.kind == kindFunction; i++ {
+		results, cause = c.protected(handler, []value{cause})
+		if results != nil {
+			return c.results(boolean(false), nth(results, 1))
+		}
+	}
+	return c.results(boolean(false), str("error in error handling"))
+}
+
+// collectgarbage frees nothing, because the budget counts all that a run has allocated.
+func collectgarbage(c call) []value {
+	option := "collect"
+	if !c.arg(1).isNil() {
+		option = c.stringArg(1)
+	}
+	c.optionalInt(2, 0)
+	switch option {
+	case "collect", "stop", "restart":
+		return c.result(number(0))
+	case "count": // in KiB, and never 0 in Lua
+		return c.result(number(1 + float64(c.memory)/1024))
+	case "step":
+		return c.result(boolean(true))
+	case "setpause", "setstepmul": // the previous setting, which is always Lua's default
+		return c.result(number(200))
+	}
+	c.argError(1, fmt.Sprintf("invalid option '%.64s'", option))
+	return nil
 }
 
 func choose(c call) []value {
@@ -97,7 +129,7 @@ func choose(c call) []value {
 
 func unpack(c call) []value {
 	t := c.tableArg(1)
-	first, last := c.optionalInt(2, 1), c.optionalInt(3, len(t.elements))
+	first, last := c.optionalInt(2, 1), c.optionalInt(3, t.length())
 	if last-first >= maxResults {
 		c.raise("too many results to unpack")
 	}

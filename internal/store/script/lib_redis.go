@@ -164,7 +164,8 @@ func (vm *VM) tableReply(t *table, depth int) data.Reply {
 		}
 		return data.Reply{Type: data.ReplyMap, Items: items}
 	}
-	for _, v := range t.elements {
+	for i := range t.length() {
+		v := t.element(i + 1)
 		if v.isNil() {
 			break
 		}

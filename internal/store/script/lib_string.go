@@ -13,7 +13,7 @@ import (
 )
 
 var stringLibrary = library{
-	"format": format, "find": find, "match": match, "gmatch": gmatch, "gsub": gsub,
+	"format": format, "find": find, "match": match, "gmatch": gmatch, "gfind": gmatch, "gsub": gsub,
 	"lower": changeCase('A'), "upper": changeCase('a'), "reverse": editBytes(slices.Reverse[[]byte]),
 	"len": func(c call) []value { return c.result(number(len(c.stringArg(1)))) },
 	"sub": func(c call) []value {

@@ -1,13 +1,11 @@
 package script
 
-import (
-	"slices"
-	"sort"
-)
+import "sort"
 
 var tableLibrary = library{
 	"insert": tableInsert, "remove": tableRemove, "concat": tableConcat, "sort": tableSort,
-	"getn": func(c call) []value { return c.result(number(len(c.tableArg(1).elements))) },
+	"foreach": tableForeach, "foreachi": tableForeachi,
+	"getn": func(c call) []value { return c.result(number(c.tableArg(1).length())) },
 	"maxn": func(c call) []value {
 		t, most := c.tableArg(1), 0.0
 		for key, _ := c.next(t, value{}); !key.isNil(); key, _ = c.next(t, key) {
@@ -20,14 +18,18 @@ var tableLibrary = library{
 
 func tableInsert(c call) []value {
 	t := c.tableArg(1)
-	i := len(t.elements) + 1
+	i := t.length() + 1
 	place := i
 	if len(c.args) == 3 {
 		place = c.intArg(2)
 	} else if len(c.args) != 2 {
 		c.raise("wrong number of arguments to 'insert'")
 	}
-	for ; i > place; i-- {
+	if place >= 1 && place < i { // so t has elements, and is not read-only
+		c.insertElement(t, place, c.arg(3))
+		return nil
+	}
+	for ; i > place; i-- { // a place below 1 also moves fields
 		c.rawSet(t, number(i), t.get(number(i-1)))
 	}
 	c.rawSet(t, number(place), c.arg(len(c.args)))
@@ -37,16 +39,36 @@ func tableInsert(c call) []value {
 // tableRemove needs no check for read-only tables, which have no elements.
 func tableRemove(c call) []value {
 	t := c.tableArg(1)
-	n := len(t.elements)
+	n := t.length()
 	place := c.optionalInt(2, n)
 	if place < 1 || place > n {
 		return nil
 	}
-	c.spend((n - place) / 16)
-	removed := t.elements[place-1]
-	t.elements = slices.Delete(t.elements, place-1, place)
-	t.trim()
+	removed := t.element(place)
+	c.removeElement(t, place)
 	return c.result(removed)
+}
+
+// tableForeach calls a function with each key and value, until it returns something other than nil.
+func tableForeach(c call) []value {
+	t, visit := c.tableArg(1), c.argOfKind(2, kindFunction)
+	for key, v := c.next(t, value{}); !key.isNil(); key, v = c.next(t, key) {
+		if result := c.callBack(visit, key, v); !result.isNil() {
+			return c.result(result)
+		}
+	}
+	return nil
+}
+
+// tableForeachi is tableForeach for the keys from 1 to the length that the table has at the start.
+func tableForeachi(c call) []value {
+	t, visit := c.tableArg(1), c.argOfKind(2, kindFunction)
+	for i := range t.length() {
+		if result := c.callBack(visit, number(i+1), t.element(i+1)); !result.isNil() {
+			return c.result(result)
+		}
+	}
+	return nil
 }
 
 func tableConcat(c call) []value {
@@ -54,7 +76,7 @@ func tableConcat(c call) []value {
 	if !c.arg(2).isNil() {
 		separator = c.stringArg(2)
 	}
-	for i, last := c.optionalInt(3, 1), c.optionalInt(4, len(t.elements)); i <= last; i++ {
+	for i, last := c.optionalInt(3, 1), c.optionalInt(4, t.length()); i <= last; i++ {
 		text, ok := t.get(number(i)).toString()
 		if !ok {
 			c.raise("invalid value (%s) at index %d in table for 'concat'", t.get(number(i)).kind, i)
@@ -68,8 +90,11 @@ func tableConcat(c call) []value {
 
 func tableSort(c call) []value {
 	t, less := c.tableArg(1), c.argOfKind(2, kindFunction, kindNil)
-	c.alloc(elementBytes * len(t.elements))
-	items := slices.Clone(t.elements) // less may change the table
+	c.alloc(elementBytes * t.length())
+	items := make([]value, t.length()) // a copy, because less may change the table
+	for i := range items {
+		items[i] = t.element(i + 1)
+	}
 	sort.Slice(items, func(i, j int) bool {
 		c.spend(2)
 		if less.isNil() {

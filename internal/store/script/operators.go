@@ -169,7 +169,7 @@ func (vm *VM) length(v value, line int) value {
 	if handler := vm.metamethod(v, "__len"); handler.kind == kindFunction {
 		return vm.callBack(handler, v)
 	}
-	return number(len(v.table().elements))
+	return number(v.table().length())
 }
 
 // equal is a == b.

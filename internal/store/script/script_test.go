@@ -55,6 +55,11 @@ var runaways = []string{
 	"local t={} while true do t[199999]=1 t[199999]=nil end",
 	"for i=1,1,0 do end",
 	"repeat until false",
+	"return xpcall(error, function() while true do end end)",
+	"local t={1} table.foreach(t, function(i) t[i+1]=1 end)",
+	"local function f(...) return arg end while true do f(unpack({},1,8000)) end",
+	"local t={} for i=1,5e4 do t[2*i]=1 end while true do table.insert(t,1,1) table.remove(t,1) end",
+	"table.insert({[200000]=1},1,1)",
 	"for _ in type,1 do end",
 	"local f while true do local g=f f=function() return g end end",
 	"local function f(...) return f(...) end f(unpack({},1,8000))",
@@ -136,7 +141,7 @@ func TestScriptsCannotReachOutOrLeaveState(t *testing.T) {
 		"function math.floor() end", "function string:upper() end", "local a a,math.pi=1,2", "setmetatable('',{})", "cjson.null.x=1",
 		"KEYS[1]=1 error()", "local function f() return 1+f() end f()", "local t={} t[1]=t return t",
 	}
-	for name := range strings.FieldsSeq("os io load loadstring dofile require coroutine debug setfenv getfenv collectgarbage print channel") {
+	for name := range strings.FieldsSeq("os io load loadstring dofile require coroutine debug setfenv getfenv print channel") {
 		sources = append(sources, "return "+name)
 	}
 	for _, source := range sources {

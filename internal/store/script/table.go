@@ -2,7 +2,7 @@ package script
 
 import (
 	"math"
-	"slices"
+	"math/bits"
 )
 
 // table is a Lua table. The whole numbers from 1 to MaxArray are the keys of its elements, and all
@@ -11,7 +11,8 @@ import (
 //
 // The methods of table charge nothing. A script reaches them through those of the VM below.
 type table struct {
-	elements []value // the last is never nil, so their number is Lua's length
+	elements []value // from key 1 on, and never nil
+	sparse   sparse  // the elements above those
 	fields   []field // a deleted one stays, with a nil value, so that next can go on from it
 	index    *fieldIndex
 	meta     *table
@@ -24,6 +25,7 @@ type field struct{ key, value value }
 type fieldIndex struct {
 	names  map[string]int
 	others map[value]int
+	live   []uint64 // a bit for each field that is not deleted
 }
 
 const maxUnindexed = 16
@@ -32,17 +34,11 @@ const maxUnindexed = 16
 const (
 	tableBytes   = 512
 	elementBytes = 80 // with the copies that growing makes
-	valueBytes   = 24 // an unset element below a set one
+	valueBytes   = 24
 	fieldBytes   = 128
 )
 
 const errReadOnly = "Attempt to modify a readonly table"
-
-// elementKey reports whether key is that of an element.
-func elementKey(key value) (int, bool) {
-	i := int(key.number)
-	return i, i >= 1 && i <= MaxArray && float64(i) == key.number
-}
 
 // find returns the position of a field.
 func (t *table) find(key value) (i int, found bool) {
@@ -63,10 +59,7 @@ func (t *table) find(key value) (i int, found bool) {
 
 func (t *table) get(key value) value {
 	if i, ok := elementKey(key); ok {
-		if i > len(t.elements) {
-			return value{}
-		}
-		return t.elements[i-1]
+		return t.element(i)
 	}
 	if i, ok := t.find(key); ok {
 		return t.fields[i].value
@@ -78,27 +71,17 @@ func (t *table) set(key, v value) {
 	if i, ok := elementKey(key); ok {
 		t.setElement(i, v)
 	} else if i, ok := t.find(key); ok {
-		t.fields[i].value = v
+		t.setField(i, v)
 	} else if !v.isNil() {
 		t.addField(key, v)
 	}
 }
 
-func (t *table) setElement(i int, v value) {
-	if i <= len(t.elements) {
-		t.elements[i-1] = v
-		t.trim()
-	} else if !v.isNil() {
-		t.elements = slices.Grow(t.elements, i-len(t.elements))[:i] // the spare capacity is all nil
-		t.elements[i-1] = v
+func (t *table) setField(i int, v value) {
+	if t.index != nil && v.isNil() != t.fields[i].value.isNil() {
+		t.index.live[i/64] ^= 1 << (i % 64)
 	}
-}
-
-// trim drops the nils at the end of the elements.
-func (t *table) trim() {
-	for n := len(t.elements); n > 0 && t.elements[n-1].isNil(); n-- {
-		t.elements = t.elements[:n-1]
-	}
+	t.fields[i].value = v
 }
 
 func (t *table) addField(key, v value) {
@@ -107,9 +90,15 @@ func (t *table) addField(key, v value) {
 		return
 	}
 	if t.index == nil {
-		t.index = &fieldIndex{map[string]int{}, map[value]int{}}
+		t.index = &fieldIndex{names: map[string]int{}, others: map[value]int{}}
 	}
 	for i := len(t.index.names) + len(t.index.others); i < len(t.fields); i++ {
+		if i%64 == 0 {
+			t.index.live = append(t.index.live, 0)
+		}
+		if !t.fields[i].value.isNil() {
+			t.index.live[i/64] |= 1 << (i % 64)
+		}
 		if key := t.fields[i].key; key.kind == kindString {
 			t.index.names[key.str()] = i
 		} else {
@@ -159,13 +148,13 @@ func (vm *VM) rawSet(t *table, key, v value) {
 
 // admitKey checks and charges a key that is about to be added to t.
 func (vm *VM) admitKey(t *table, key value) {
-	i, isElement := elementKey(key)
+	_, isElement := elementKey(key)
 	switch {
 	case isElement:
-		vm.alloc(elementBytes + valueBytes*max(0, i-len(t.elements)-1))
+		vm.alloc(elementBytes)
 	case math.IsNaN(key.number):
 		vm.raise("table index is NaN")
-	case key.number == MaxArray+1 && len(t.elements) == MaxArray:
+	case key.number == MaxArray+1 && t.length() == MaxArray:
 		vm.stop("%d elements in a table", MaxArray)
 	default:
 		vm.alloc(fieldBytes)
@@ -182,30 +171,46 @@ func (vm *VM) admitKey(t *table, key value) {
 func (vm *VM) next(t *table, after value) (key, v value) {
 	from, isElement := elementKey(after)
 	if isElement || after.isNil() {
-		for i := from; i < len(t.elements); i++ {
-			if !t.elements[i].isNil() {
-				vm.scan(valueBytes * (i - from))
-				return number(i + 1), t.elements[i]
-			}
+		if from < len(t.elements) {
+			return number(from + 1), t.elements[from]
 		}
-		return vm.firstSet(t.fields)
+		if i := t.sparse.after(from); i != 0 {
+			return number(i), t.sparse.get(i)
+		}
+		return vm.firstSet(t, 0)
 	}
 	vm.scan(int(after.length))
 	i, found := t.find(after)
 	if !found {
 		vm.raise("invalid key to 'next'")
 	}
-	return vm.firstSet(t.fields[i+1:])
+	return vm.firstSet(t, i+1)
 }
 
-// firstSet returns the first field that has not been deleted.
-func (vm *VM) firstSet(fields []field) (key, v value) {
-	for i := range fields {
-		if !fields[i].value.isNil() {
-			vm.scan(2 * valueBytes * i)
-			return fields[i].key, fields[i].value
+// firstSet returns the first field from a position on that has not been deleted.
+func (vm *VM) firstSet(t *table, from int) (key, v value) {
+	if t.index != nil && from < len(t.fields) {
+		skipped := t.index.deletedFrom(from)
+		vm.scan(skipped / 8)
+		from = min(from+skipped, len(t.fields))
+	}
+	for _, f := range t.fields[from:] {
+		if !f.value.isNil() {
+			return f.key, f.value
 		}
 	}
-	vm.scan(2 * valueBytes * len(fields))
 	return value{}, value{}
+}
+
+// deletedFrom counts the unset bits of live from a position to the next set one, or to the end.
+func (x *fieldIndex) deletedFrom(from int) int {
+	if word := x.live[from/64] >> (from % 64); word != 0 {
+		return bits.TrailingZeros64(word)
+	}
+	for i := from/64 + 1; i < len(x.live); i++ {
+		if x.live[i] != 0 {
+			return 64*i + bits.TrailingZeros64(x.live[i]) - from
+		}
+	}
+	return 64*len(x.live) - from
 }

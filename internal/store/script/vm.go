@@ -9,7 +9,7 @@
 // gopher-lua's own machine and libraries are not used. They allocate for most values, differ from
 // Lua 5.1 in numbers and assignments, and cannot be interrupted inside a pattern.
 //
-//   - value.go, table.go, heap.go: values and their memory
+//   - value.go, table*.go, heap.go: values and their memory
 //   - compile*.go: from the syntax tree to closures
 //   - call.go, operators.go, errors.go: what the closures call when they run
 //   - builtin.go, globals.go, lib_*.go, pattern.go: the libraries

@@ -60,6 +60,10 @@ func (h *host) run(args [][]byte) call.Reply {
 		return data.Array(h.time[:]...)
 	case string(args[0]) == "ping" && len(args) == 1:
 		return data.Status("PONG")
+	case string(args[0]) == "ping" && len(args) == 2:
+		return data.Bulk(string(args[1]))
+	case string(args[0]) == "ping":
+		return data.Error("ERR wrong number of arguments for 'ping' command")
 	}
 	*c = call.Call{NS: h.outer.NS, Owner: h.outer.Owner}
 	replyOf, err := h.parse(c, args)
@@ -180,6 +184,8 @@ func (h *host) parse(c *call.Call, args [][]byte) (replyFunc, error) {
 		return x.reply, nil
 	}
 	switch string(args[0]) {
+	case "time": // with arguments
+		return nil, errScriptArity
 	case "cl.throttle", "rl.throttle":
 		return throttleReply, parseThrottle(c, args)
 	case "rl.take", "rl.peek":
