@@ -48,9 +48,7 @@ func (t *table) clearElement(i int) {
 		t.sparse.remove(i)
 		return
 	}
-	for j, v := range t.elements[i:] {
-		t.sparse.put(i+1+j, v)
-	}
+	t.sparse.prepend(i+1, t.elements[i:])
 	t.elements = t.elements[:i-1]
 }
 

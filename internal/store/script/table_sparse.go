@@ -30,6 +30,18 @@ func (s *sparse) put(key int, v value) {
 	*s.root.ensure(high).ensure(middle).ensure(low) = v
 }
 
+// prepend adds values with consecutive keys, which are all below those that s has.
+func (s *sparse) prepend(key int, values []value) {
+	for len(values) > 0 {
+		high, middle, low := digits(key)
+		leaf, n := s.root.ensure(high).ensure(middle), min(len(values), 64-low)
+		leaf.children = slices.Insert(leaf.children, 0, values[:n]...)
+		leaf.present |= (1<<n - 1) << low
+		key += n
+		values = values[n:]
+	}
+}
+
 func (s *sparse) remove(key int) {
 	high, middle, low := digits(key)
 	branch := s.root.child(high)
@@ -109,6 +121,10 @@ func (n *node[T]) ensure(digit int) *T {
 
 func (n *node[T]) remove(digit int) {
 	i := n.position(digit)
-	n.children = slices.Delete(n.children, i, i+1)
+	if i == 0 { // as in a queue
+		n.children = n.children[1:]
+	} else {
+		n.children = slices.Delete(n.children, i, i+1)
+	}
 	n.present &^= 1 << digit
 }

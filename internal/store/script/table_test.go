@@ -76,6 +76,10 @@ func TestTableBehavesLikeAnOrderedMap(t *testing.T) {
 		random, span := rand.New(rand.NewPCG(seed, 0)), []int{4, 20, 200, 9000, MaxArray - 1000}[seed%5]
 		tab, model := new(table), map[int]value{}
 		var elements, fields []int // fields have negative keys, and stay here after their deletion
+		for i := range 150 * int(seed%2) { // half of the tables start as arrays
+			tab.setElement(i+1, number(-i))
+			model[i+1] = number(-i)
+		}
 		for step := range 800 {
 			key, v := 1+random.IntN(span), number(step)
 			if random.IntN(8) < 1+6*(step/400) { // the table grows, and then shrinks
