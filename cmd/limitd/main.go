@@ -116,6 +116,7 @@ Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 		newExplain(),
 		newVersion(),
 	)
+	refuseRepeats(root)
 	return root
 }
 

@@ -28,6 +28,9 @@ func flagError(_ *cobra.Command, err error) error {
 	if !errors.As(err, &bad) {
 		return err
 	}
+	if errors.Is(err, errRepeated) {
+		return fmt.Errorf("--%s %w; run the command once for each", bad.GetFlag().Name, errRepeated)
+	}
 	reason := "expected " + flagTypes[bad.GetFlag().Value.Type()]
 	if errors.Is(err, strconv.ErrRange) {
 		reason = "out of range"
