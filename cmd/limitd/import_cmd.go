@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -30,16 +31,22 @@ func newImportRedis() *cobra.Command {
 
 URL is the Redis to read, and --addr is the limitd to write to. The user and password of
 Redis come from the URL, or from $` + redisimport.EnvUser + ` and $` + redisimport.EnvPassword + `.
-Import before the application switches to limitd. Unless you pass --replace, a key that
-exists in limitd is kept, and a repeated import does not bring back one that is gone. The
-exit code is 2 if a key was skipped or none matched. See docs/migrate.md.`,
-		Example: "  limitd import redis redis://10.0.0.5:6379 --match 'LIMITER*' --dry-run",
+Import while the application runs through ` + "`limitd proxy --mirror`" + ` and Redis answers.
+Unless you pass --replace, a key that exists in limitd is kept, and a repeated import does
+not bring back one that is gone. Function libraries are copied too. The exit code is 2 if
+a key was skipped or a pattern matched nothing. See docs/migrate.md, and for the pattern of
+each library, docs/migrate-reference.md.`,
+		Example: "  limitd import redis redis://10.0.0.5:6379 --match 'LIMITS*' --dry-run",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(o.Match) == 0 || slices.Contains(o.Match, "") {
 				return errors.New("say which keys to copy: --match 'PREFIX*', or --match '*' for all")
 			}
-			if o.Source, err = redisimport.ParseSource(args[0], files); err != nil {
+			if o.Prune && !o.Replace {
+				return errors.New("--prune needs --replace")
+			}
+			o.Source, err = redisimport.ParseSource(args[0], files)
+			if err != nil {
 				return err
 			}
 			inAddr, err := c.Database()
@@ -60,6 +67,7 @@ exit code is 2 if a key was skipped or none matched. See docs/migrate.md.`,
 	f.StringArrayVar(&o.Match, "match", nil, "glob `PATTERN` of the keys, as in SCAN; can be repeated")
 	f.BoolVar(&o.DryRun, "dry-run", false, "report what would happen, and write nothing")
 	f.BoolVar(&o.Replace, "replace", false, "make the keys what they are in Redis, and undo what was counted or deleted in limitd")
+	f.BoolVar(&o.Prune, "prune", false, "with --replace, also delete from limitd the matching keys that Redis lacks")
 	f.BoolVar(&o.Cell, "redis-cell", false, "convert the keys of redis-cell for CL.THROTTLE")
 	f.IntVar(&o.DB, "db", 0, "`NUMBER` of the database in limitd (default: the one in --addr, or else the source's)")
 	sourceFlags(cmd, &files)
@@ -91,24 +99,37 @@ func (c *remote) importRedis(cmd *cobra.Command, o redisimport.Options) error {
 	if err := c.print(cmd, result, importSummary(report, o)); err != nil {
 		return err
 	}
-	if report.LikeCell > 0 {
-		warn(cmd, fmt.Sprintf("%d strings look like keys of redis-cell; CL.THROTTLE can use them only after an import with --redis-cell --replace", report.LikeCell))
-	}
-	if report.Permanent > 0 {
-		warn(cmd, fmt.Sprintf("keys without a TTL: %d; stop the application first, or what it removes from them in Redis before the switch stays in limitd", report.Permanent))
-	}
-	if report.Unrecorded != nil {
-		warn(cmd, fmt.Sprintf("this import is not recorded, so repeating it would bring back keys that are deleted in limitd: %v", report.Unrecorded))
-	}
+	warnOfImport(cmd, report)
 	switch {
 	case failed != nil:
-		return fmt.Errorf("the import is incomplete, and can be repeated until the application uses limitd: %w", failed)
+		return fmt.Errorf("the import is incomplete, and can be repeated with --replace while Redis answers the application: %w", failed)
 	case len(report.Unmatched) > 0:
-		return fmt.Errorf("no key in database %d of the source matches %q", o.Source.DB, report.Unmatched[0])
+		return fmt.Errorf("no key in database %d of the source matches %s", o.Source.DB, strings.Trim(fmt.Sprintf("%q", report.Unmatched), "[]"))
 	case report.Skipped > 0:
 		return fmt.Errorf("skipped %d of %d keys", report.Skipped, report.Matched)
 	}
 	return nil
+}
+
+func warnOfImport(cmd *cobra.Command, report *redisimport.Report) {
+	for _, pattern := range slices.Sorted(maps.Keys(report.Missed)) {
+		warn(cmd, fmt.Sprintf("%d keys with a matching name in braces are not copied, and Redisson keeps its counts in such keys; add --match '%s'", report.Missed[pattern], pattern))
+	}
+	if report.Stale > 0 {
+		warn(cmd, fmt.Sprintf("matching keys that only limitd has: %d; if a rehearsal left them, delete them with --replace --prune", report.Stale))
+	}
+	if report.LikeCell > 0 {
+		warn(cmd, fmt.Sprintf("%d strings look like keys of redis-cell; CL.THROTTLE can use them only after an import with --redis-cell --replace", report.LikeCell))
+	}
+	if report.Permanent > 0 {
+		warn(cmd, fmt.Sprintf("keys without a TTL: %d; one that changes during the import can stay wrong, so cover them with --exact in `limitd mirror switch`", report.Permanent))
+	}
+	for _, problem := range report.FunctionErrors {
+		warn(cmd, problem+" (this matters only if your limiter uses FCALL)")
+	}
+	if report.Unrecorded != nil {
+		warn(cmd, fmt.Sprintf("this import is not recorded, so repeating it would bring back keys that are deleted in limitd: %v", report.Unrecorded))
+	}
 }
 
 func importSummary(r *redisimport.Report, o redisimport.Options) string {
@@ -120,6 +141,12 @@ func importSummary(r *redisimport.Report, o redisimport.Options) string {
 	counts := []pair{{"db", o.DB}, {"matched", r.Matched}, {"copied", r.Copied}, {"replaced", r.Replaced}, {"unchanged", r.Unchanged}, {"expired", r.Expired}, {"skipped", r.Skipped}}
 	if o.Cell {
 		counts = append(counts, pair{"converted", r.Converted})
+	}
+	if o.Prune {
+		counts = append(counts, pair{"deleted", r.Deleted})
+	}
+	if r.Functions > 0 {
+		counts = append(counts, pair{"functions", r.Functions})
 	}
 	printPairs(&out, counts)
 	for _, s := range r.Reasons {

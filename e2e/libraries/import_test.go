@@ -35,7 +35,7 @@ func (im importRun) want(code int, counts string, args ...string) (report redisi
 	json.Unmarshal([]byte(stdout), &report)
 	var got []string
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		if n, _ := fields[name].(float64); n > 0 && name != "matched" {
+		if n, _ := fields[name].(float64); n > 0 && name != "matched" && name != "stale" { // the subtests share a cluster
 			got = append(got, fmt.Sprint(name, "=", n))
 		}
 	}
@@ -60,7 +60,8 @@ func TestLibrariesImport(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, importRun){
 		"library": importContinuesCounts, "types": importCopiesEveryType, "skipped": importReportsSkippedKeys,
 		"cell": importConvertsRedisCell, "cluster": importReadsACluster, "login": importLogsIn,
-		"switch": importUndoesNothing,
+		"switch": importUndoesNothing, "patterns": importTakesSeveralPatterns, "race": importMeetsANewKey,
+		"rehearsal": importCleansUpARehearsal, "functions": importCopiesFunctions,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, importRun{t, to}) })
 	}
@@ -245,6 +246,9 @@ func importReadsACluster(t *testing.T, im importRun) {
 	for i := range 60 {
 		framework.WantReply(t, im.to.Client, fmt.Sprint(i), "HGET", fmt.Sprint("k:", i), "n")
 	}
+
+	framework.WantReply(t, from, "1", "DEL", "k:7")
+	im.want(0, "deleted=1 unchanged=59", "redis://"+addrs[1], "--match", "k:*", "--replace", "--prune")
 
 	// The key is in slot 3443, and has arrived at a node that does not serve that slot yet.
 	const key = "{user1000}.moving"

@@ -87,6 +87,7 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 		framework.LaunchProgram(t, testenv.Program(t, "redis-server"), nil, t.TempDir(), "redis", "--bind", "127.0.0.1", "--port", port, "--save", "")
 		var n gatewayCounts
 		n.exhaust(t, startSpring(t, program, "app="+app.URL, "spring.data.redis.port="+port), func() {})
+		checkPatterns(t, framework.Dial(t, "127.0.0.1:"+port), "Spring Cloud Gateway")
 		if n.checked.Load() != 1000 || n.unchecked.Load() != 0 {
 			t.Errorf("%d were admitted, and %d unchecked", n.checked.Load(), n.unchecked.Load())
 		}

@@ -36,7 +36,7 @@ type Options struct {
 	Cell     bool     // convert redis-cell's keys
 	Replace  bool     // overwrite keys that differ at the target, or are absent there after an earlier import
 	Prune    bool     // delete the matching keys that the source lacks
-	KeysOnly bool     // leave out functions, the history and the search for missed keys
+	KeysOnly bool     // leave out functions, the history and the search for missed and stale keys
 	DryRun   bool
 	Progress func(*Report) // called after each batch, unless it is nil
 
@@ -56,6 +56,13 @@ type Report struct {
 
 	Deleted   int      `json:"deleted"`             // by Prune; not part of Matched
 	Unmatched []string `json:"unmatched,omitempty"` // patterns that no key of the source matches
+	Stale     int      `json:"stale"`               // without Prune, the keys that it would delete
+
+	// Missed counts the keys that seem to belong to matching ones, by the pattern that would copy them.
+	Missed map[string]int `json:"missed,omitempty"`
+
+	Functions      int      `json:"functions"` // libraries that were copied
+	FunctionErrors []string `json:"function_errors,omitempty"`
 
 	Converted int `json:"converted"` // of those copied or replaced, as redis-cell's keys
 	LikeCell  int `json:"-"`         // strings that look like redis-cell's and were not converted
@@ -87,7 +94,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		Options: o,
 		to:      &target{client: o.Target, db: o.DB, fence: o.Fence},
 		earlier: &history{},
-		report:  &Report{Reasons: []*Skipped{}},
+		report:  &Report{Reasons: []*Skipped{}, Missed: map[string]int{}},
 		unused:  slices.Clone(o.Match),
 		found:   map[string]bool{},
 	}
@@ -131,6 +138,15 @@ func (r *run) importAll(ctx context.Context) error {
 	if r.KeysOnly {
 		return nil
 	}
+	if err := r.copyFunctions(ctx); err != nil {
+		return err
+	}
+	if !r.Prune {
+		// The count is advice, and the user may lack the permissions for it.
+		if err := r.prune(ctx, readers); err != nil && !errors.As(err, new(redis.Error)) {
+			return err
+		}
+	}
 	if !r.DryRun && r.report.Matched > 0 && r.report.Unrecorded == nil {
 		used := slices.DeleteFunc(slices.Clone(r.Match), func(p string) bool { return slices.Contains(r.unused, p) })
 		r.report.Unrecorded = r.earlier.record(ctx, used)
@@ -153,6 +169,9 @@ func (r *run) loadHistory(ctx context.Context) (err error) {
 
 func (r *run) importNode(ctx context.Context, from *reader) error {
 	filter := patterns(r.Match).filter()
+	if !r.KeysOnly {
+		filter = "*" + patterns(r.Match).prefix() + "*" // also finds companions
+	}
 	var selected []string
 	for cursor, more := uint64(0), true; more; more = cursor != 0 {
 		keys, next, err := from.redis.Scan(ctx, cursor, filter, scanCount).Result()
@@ -182,6 +201,9 @@ func (r *run) selectKeys(keys []string) (selected []string) {
 			continue
 		}
 		if !patterns(r.Match).match(key) {
+			if pattern := patterns(r.Match).companion(key); pattern != "" && !r.KeysOnly {
+				r.report.Missed[pattern]++
+			}
 			continue
 		}
 		r.found[key] = true

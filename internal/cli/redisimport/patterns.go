@@ -28,6 +28,11 @@ func (p patterns) filter() string {
 	if len(p) == 1 {
 		return p[0]
 	}
+	return p.prefix() + "*"
+}
+
+// prefix returns text with which every matching key begins.
+func (p patterns) prefix() string {
 	common := ""
 	for i, pattern := range p {
 		if i == 0 {
@@ -37,5 +42,21 @@ func (p patterns) filter() string {
 			common = common[:len(common)-1]
 		}
 	}
-	return common + "*"
+	return common
+}
+
+// companion returns a pattern for a key that begins with a matching name in braces, or else "".
+// Redisson keeps the rate of quota:ann under that name, and its count in {quota:ann}:value.
+func (p patterns) companion(key string) string {
+	tag, _, closed := strings.Cut(key, "}")
+	name, opened := strings.CutPrefix(tag, "{")
+	if !opened || !closed {
+		return ""
+	}
+	for _, pattern := range p {
+		if (patterns{pattern}).match(name) {
+			return "{" + pattern + "}*"
+		}
+	}
+	return ""
 }

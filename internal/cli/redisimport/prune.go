@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// prune deletes from limitd the matching keys that the source lacks.
+// prune deletes from limitd the matching keys that the source lacks. Without Prune, it counts them.
 func (r *run) prune(ctx context.Context, sources []*reader) error {
 	match := patterns(r.Match)
 	for cursor, more := "0", true; more; more = cursor != "0" {
@@ -52,6 +52,10 @@ func (r *run) remove(ctx context.Context, keys []string) error {
 	})
 	if err != nil {
 		return err
+	}
+	if !r.Prune {
+		r.report.Stale += len(stale)
+		return nil
 	}
 	if r.DryRun {
 		r.report.Deleted += len(stale)
