@@ -75,7 +75,7 @@ func TestTableBehavesLikeAnOrderedMap(t *testing.T) {
 		vm.begin(countingBudget)
 		random, span := rand.New(rand.NewPCG(seed, 0)), []int{4, 20, 200, 9000, MaxArray - 1000}[seed%5]
 		tab, model := new(table), map[int]value{}
-		var elements, fields []int // fields have negative keys, and stay here after their deletion
+		var elements, fields []int         // fields have negative keys, and stay here after their deletion
 		for i := range 150 * int(seed%2) { // half of the tables start as arrays
 			tab.setElement(i+1, number(-i))
 			model[i+1] = number(-i)
