@@ -10,20 +10,22 @@ import (
 
 var errRepeated = errors.New("takes one value, but was given several")
 
-// refuseRepeats makes a second value an error for the flags of cmd and its subcommands. Otherwise
-// `--id a --id b` would act on b alone, and succeed.
-//
-// Settings are exempt, so that a later flag can override one from a unit file or an alias. They are
-// the flags of a server, of the connection and of the output, and timeouts.
+// selectors are the flags that say which things a command reads or changes, in whichever command they occur.
+// Any other flag is a setting, whose last value counts, so that it can override one from a unit file or an alias.
+var selectors = []string{
+	"after", "at", "before", "db", "ended-before", "ended-from", "from", "hold", "id", "name", "over", "period",
+	"policy", "since", "state", "trace",
+}
+
+// refuseRepeats makes a second value an error for the selectors of cmd and its subcommands, unless
+// they collect their values. Otherwise `--id a --id b` would act on b alone, and succeed.
 func refuseRepeats(cmd *cobra.Command) {
-	if slices.Contains([]string{"serve", "proxy", "local", "dev"}, cmd.Name()) {
+	if cmd.Name() == "serve" { // all its flags are settings
 		return
 	}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		_, accumulates := f.Value.(pflag.SliceValue)
-		connection := cmd.PersistentFlags().Lookup(f.Name) != nil
-		setting := slices.Contains([]string{"format", "rows", "interval", "timeout"}, f.Name)
-		if !accumulates && !connection && !setting && f.Value.Type() != "bool" {
+		_, collects := f.Value.(pflag.SliceValue)
+		if slices.Contains(selectors, f.Name) && !collects {
 			f.Value = &singleValue{Value: f.Value}
 		}
 	})

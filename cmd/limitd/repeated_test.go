@@ -14,12 +14,13 @@ func TestRepeatedFlags(t *testing.T) {
 		"simulate --trace a.log --trace b.log":                     "--trace",
 		"explain --policy a.toml --policy b.toml":                  "--policy",
 		"import redis --db 1 --db 2":                               "--db",
-		"snapshot save -o a --output b":                            "--output",
+		"backup --keep 1 --keep 2":                                 "",
+		"dev --policy a --policy b":                                "",
 		"import redis --db 1 --db 1 --match a --match b":           "",
 		"usage --format csv --format jsonl --addr a --addr b":      "",
 		"cluster wait --timeout 1s --timeout 2s --user a --user b": "",
 		"import redis --replace --replace=false":                   "",
-		"serve --node a --node b":                                  "",
+		"serve --trace a --trace b":                                "",
 		"proxy --listen a --listen b":                              "",
 	} {
 		cmd, args, err := newRoot().Find(strings.Fields(line))
