@@ -56,6 +56,7 @@ func TestMixesOfFeatures(t *testing.T) {
 		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst", "found a denied key",
 		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "resumed", "admitted regionally",
 		"charged on expiry", "charged on expiry at full memory", "charged on expiry after an edit", "job committed late",
+		"called a shared function", "called a tenant's function", "function rolled back",
 		"resent by the follower", "resent by the proxy", "resent at full memory", "resent in a later window", "resent without a quorum",
 	} {
 		if seen[situation] == 0 {
@@ -66,7 +67,7 @@ func TestMixesOfFeatures(t *testing.T) {
 
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
-	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate, (*mix).viewKeys},
+	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate, (*mix).viewKeys, (*mix).callFunction},
 	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).export, (*mix).provide, (*mix).startJob, (*mix).endJob, (*mix).edge, (*mix).loseReplies, (*mix).proxy},
 )
 
@@ -122,6 +123,7 @@ type mix struct {
 	provider  mixProvider
 	jobs      mixJobs
 	proxied   mixProxy
+	functions mixFunctions
 }
 
 type mixOverride struct {
@@ -133,6 +135,7 @@ func newMix(t *testing.T, seed uint64, seen map[string]int) *mix {
 	m := &mix{t: t, rnd: rand.New(rand.NewPCG(seed, 27)), seen: seen,
 		overrides: map[string]mixOverride{}, bans: map[string]time.Duration{}, charged: map[string]int{}, doubtful: map[string]int{},
 		credits: map[string]int{}, granted: map[string]bool{}, ledger: mixLedger{tickets: map[string]bool{}}}
+	m.functions.versions = map[*User]string{}
 	for i := range m.clusters {
 		c := testnode.New(t, func(cfg *limiter.Config) { cfg.MaxMemory, cfg.DiskLow = 16<<20, m.lowDisk.Load })
 		for j, l := range []*limiter.Limiter{c.Leader, c.Follower} {

@@ -30,11 +30,13 @@ func TestPoliciesInACluster(t *testing.T) {
 	nd.Client.Expect("OK", "RL.POLICY OVERRIDE api user user=vip LIMITS log:50/1d TTL 1d")
 	nd.Client.Expect("[1 10 6 ", "RL.CHECK sms COST 4 HOLD message 1h")
 	nd.Client.Expect("[1 ", "RL.RESERVE job 1h 1 jobs concurrent:1")
+	nd.Client.Expect("lib", "FUNCTION LOAD", "#!lua name=lib\nredis.register_function('f', function() return 'loaded' end)")
 	checkPolicyVisibility(t, c, nd, urls[nd])
 
 	configured := func() {
 		t.Helper()
 		nd.Client.Expect(document, "RL.POLICY GET")
+		nd.Client.Expect("loaded", "FCALL f 0")
 		nd.Client.Expect("[1 50 ", "RL.CHECK api user=vip PEEK")
 	}
 	intact := func() {

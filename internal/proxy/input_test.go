@@ -20,3 +20,17 @@ func TestInputIsEncodedAsArraysHoweverItIsSplit(t *testing.T) {
 		}
 	}
 }
+
+func TestKindTellsScriptsAndFunctionsApart(t *testing.T) {
+	kindOf := func(line string) uint64 {
+		in := newInput(1 << 20)
+		in.add(copy(in.room(), line+"\r\n"))
+		return in.kind
+	}
+	for command, apart := range map[string]bool{"GET": false, "EVALSHA": true, "FCALL": true, "fcall_ro": true} {
+		kind := kindOf(command + " a 1 k")
+		if kind != kindOf(command+" a 1 other") || (kind != kindOf(command+" b 1 k")) != apart {
+			t.Errorf("%s: the kind must not depend on the key, and on the first argument only if that is a script", command)
+		}
+	}
+}

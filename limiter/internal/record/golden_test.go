@@ -81,6 +81,7 @@ var codecs = map[string]codec{
 	"Grant": codecOf(DecodeGrant), "Held": codecOf(DecodeHeld), "Level": codecOf(DecodeLevel), "Outcomes": codecOf(DecodeOutcomes),
 	"Override": codecOf(DecodeOverride), "Penalty": codecOf(DecodePenalty), "Profile": codecOf(DecodeProfile), "Receipt": codecOf(DecodeReceipt),
 	"Purges": codecOf(DecodePurges), "Signal": codecOf(DecodeSignal), "Total": codecOf(DecodeTotal), "UsedID": codecOf(DecodeUsedID),
+	"Library": codecOf(DecodeLibrary), "Libraries": codecOf(DecodeLibraries), "Callable": codecOf(DecodeCallable),
 	"Check":  codecOf(func(b []byte) (Check, error) { return DecodeCheck(b, parse) }),
 	"Excess": codecOf(func(b []byte) (Excess, error) { return DecodeExcess(b, parse) }),
 	"Hold":   codecOf(func(b []byte) (Hold, error) { return DecodeHold(b, parse) }),
