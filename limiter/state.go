@@ -6,6 +6,7 @@ import (
 	"limitd/algo"
 	"limitd/internal/policy"
 	"limitd/limiter/internal/listing"
+	"limitd/limiter/internal/record"
 	"limitd/limiter/internal/take"
 )
 
@@ -40,6 +41,13 @@ func (l *Limiter) Budgets() []BudgetState { return l.engine.Listing(l.looksAt())
 
 // LastBackup returns the cluster time of the newest confirmed backup in this node's state, or 0.
 func (l *Limiter) LastBackup() int64 { return l.engine.Listing(l.looksAt()).LastBackup() }
+
+// Switches returns the record of the mirror's switches in this node's state, or nil.
+func (l *Limiter) Switches() []byte {
+	t := l.f.Table()
+	b, _, _ := t.Get(t.Hash(record.SystemSpace, nil), record.SystemSpace, nil, record.SwitchesSubkey, nil)
+	return b
+}
 
 // Overrides returns up to about 1,000 overrides of a policy from this node's state, and the
 // next cursor, as Scan does. If p is nil, it lists those of all policies.

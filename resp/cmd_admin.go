@@ -46,6 +46,7 @@ func clusterCommands() []*command {
 					summary: "Returns or sets the offset from cluster time to the date. Usage in current calendar windows is kept.",
 					args:    []argument{{name: "offset_ms", kind: "integer", optional: true}}},
 			}},
+		mirrorCommand(),
 		{name: "rl.hash", arity: 1, run: rlHash, settles: true, flags: "admin stale",
 			summary: "Returns [index, hash] pairs of the chain hash over applied entries; the newest applied index comes last."},
 		{name: "rl.snapshot", arity: -2, summary: "Commands about snapshots.", subs: []*command{

@@ -48,6 +48,7 @@ func (s *Server) proxyStatus() link.Status {
 	status := link.Status{
 		Term: st.Term, Numbered: st.WritesEntry >= fsm.VersionBatches, Process: s.runID, Node: st.ID,
 		History: link.History{Cluster: st.ClusterID, Generation: st.Generation}, Source: st.Source,
+		Switches: string(s.svc.Switches()),
 	}
 	switch {
 	case st.Loading, st.Alone, st.Leaderless > briefly:

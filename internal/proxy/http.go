@@ -22,18 +22,25 @@ type stats struct {
 	relayed                 atomic.Int64  // sessions, now
 }
 
+// Ready reports whether a node that accepts connections knows a leader.
+func (p *Proxy) Ready() bool {
+	return slices.ContainsFunc(p.nodes.view().forNewSessions().led, func(n peer) bool { return !n.refuses })
+}
+
 // Handler serves /healthz, /readyz and /metrics.
-func (p *Proxy) Handler() http.Handler {
+func (p *Proxy) Handler(ready func() bool, more ...prometheus.Collector) http.Handler {
+	registry := p.registry()
+	registry.MustRegister(more...)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if !slices.ContainsFunc(p.nodes.view().forNewSessions().led, func(n peer) bool { return !n.refuses }) {
+		if !ready() {
 			http.Error(w, "no node that accepts connections knows a leader", http.StatusServiceUnavailable)
 			return
 		}
 		fmt.Fprintln(w, "ready")
 	})
-	mux.Handle("GET /metrics", promhttp.HandlerFor(p.registry(), promhttp.HandlerOpts{}))
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	return mux
 }
 

@@ -16,10 +16,11 @@ import (
 type peer struct {
 	*node
 	history  link.History
-	linked   bool // sessions can share its connections
-	numbered bool // it takes numbered batches
-	older    bool // it takes no batches at all
-	refuses  bool // the last new connection to its address has failed
+	linked   bool   // sessions can share its connections
+	numbered bool   // it takes numbered batches
+	older    bool   // it takes no batches at all
+	refuses  bool   // the last new connection to its address has failed
+	switches string // see link.Status
 }
 
 // view is what is known of the nodes at one moment. It is not modified.
@@ -46,6 +47,14 @@ func (v *view) forNewSessions() *view {
 	relaying := *v
 	relaying.led = v.older
 	return &relaying
+}
+
+// bestInformed returns the leader, or else a node that knows one, or nil.
+func (v *view) bestInformed() *peer {
+	if v.leader == nil && len(v.led) > 0 {
+		return &v.led[0]
+	}
+	return v.leader
 }
 
 func (v *view) nodesUp() int { return len(v.led) + len(v.leaderless) + len(v.older) }
@@ -101,6 +110,7 @@ func (ns *nodes) publish() {
 func (v *view) add(n *node, before *peer) {
 	st := n.status
 	p := peer{node: n, history: st.History, linked: st.Linked(), numbered: st.Numbered, older: st.Older, refuses: n.via.Load().err != nil}
+	p.switches = st.Switches
 	switch {
 	case p.older:
 		v.older = append(v.older, p)

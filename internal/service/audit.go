@@ -91,6 +91,8 @@ func (s *Service) auditCommand(u *auth.User, c *limiter.Call, err error) {
 		}
 	case *request.ConfirmBackup:
 		s.Audit(u, "snapshot confirm", err, "time_ns", q.Time)
+	case *request.SetSwitch:
+		s.Audit(u, "mirror switch", err, "redis", q.ID, "answering", q.Store)
 	case *request.Override:
 		s.Audit(u, "policy override", onCaller, append(s.auditedCaller(q.Caller), auditedLimits(q.Limits, q.TTL)...)...)
 	case *request.Reset:

@@ -104,7 +104,7 @@ func (r *Reader) Reply(reply *Reply, room func(bytes int) bool) error {
 // Status reads the reply to RL.LINK or RL.PROBE.
 func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 	r.err = nil
-	fields := r.number('*', 3, 9)
+	fields := r.number('*', 3, 10)
 	s.Role = Role(r.number(':', 0, int64(Leader)))
 	s.Term = uint64(r.number(':', 0, 1<<62))
 	s.Numbered = r.number(':', 0, 1) == 1
@@ -116,7 +116,7 @@ func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 	}
 	room := func(bytes int) bool { return bytes <= 16*MaxKilled }
 	s.History.Generation = uint64(r.number(':', 0, 1<<62))
-	for _, text := range [...]*string{&s.History.Cluster, &s.Source, &s.Node, &s.Process} {
+	for _, text := range [...]*string{&s.History.Cluster, &s.Source, &s.Node, &s.Process, &s.Switches} {
 		*text = string(r.bulk(nil, room))
 	}
 	for ids := (Fields{Rest: r.bulk(nil, room)}); len(ids.Rest) > 0; {

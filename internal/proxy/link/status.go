@@ -79,6 +79,8 @@ type Status struct {
 	Node    string // the node's ID
 	History History
 	Source  string // the cluster from whose backup this one was restored, or ""
+
+	Switches string // the record of the mirror's switches, or ""
 }
 
 // Linked reports whether the node knows RL.LINK and RL.RUN.
@@ -98,9 +100,9 @@ const MaxKilled = 4096
 
 // AppendLinked encodes the reply to RL.LINK, with the sessions whose clients the proxy must disconnect.
 func (s Status) AppendLinked(dst []byte, killed []SessionID) []byte {
-	dst = s.appendRole(append(dst, "*9\r\n"...))
+	dst = s.appendRole(append(dst, "*10\r\n"...))
 	dst = wire.AppendInt(dst, int64(s.History.Generation))
-	for _, text := range [...]string{s.History.Cluster, s.Source, s.Node, s.Process} {
+	for _, text := range [...]string{s.History.Cluster, s.Source, s.Node, s.Process, s.Switches} {
 		dst = redcon.AppendBulkString(dst, text)
 	}
 	var ids []byte

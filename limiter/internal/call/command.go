@@ -115,6 +115,11 @@ var commands = map[string]*CommandInfo{
 	request.NameAdjust:        {Since: fsm.VersionLedger, document: currentDocument},
 	request.NamePurge:         {Since: fsm.VersionLedger, frees: true, document: currentDocument},
 
+	request.NameGetSwitches: {Since: fsm.VersionMirror, Needs: auth.MayData | auth.MayAdmin, ReadOnly: true},
+	request.NameFence:       {Since: fsm.VersionMirror, Needs: auth.MayData | auth.MayAdmin, ReadOnly: true},
+	request.NamePauseSwitch: {Since: fsm.VersionMirror},
+	request.NameSetSwitch:   {Since: fsm.VersionMirror},
+
 	request.NameCommitted:   {Since: fsm.VersionAsync, ReadOnly: true},
 	request.NameCatchUp:     {Since: fsm.VersionTxn, Routine: true},
 	request.NameAbandonHold: {Since: fsm.VersionTxn, Routine: true},

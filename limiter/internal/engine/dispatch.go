@@ -197,6 +197,14 @@ func (r *Round) administer(c *call.Call, q request.Request) (call.Reply, error) 
 		return data.Int(r.tx.Offset / 1e6), nil
 	case *request.ConfirmBackup:
 		return a.ConfirmBackup(q)
+	case *request.GetSwitches:
+		return call.JSONReply(a.Switches()), nil
+	case *request.PauseSwitch:
+		return a.PauseSwitch(q)
+	case *request.SetSwitch:
+		return a.SetSwitch(q)
+	case *request.Fence:
+		return a.Fence(q)
 	case *request.Override:
 		return a.Override(q)
 	case *request.Reset:

@@ -65,6 +65,8 @@ var (
 	GrantIDSubkey = []byte{2} // CreditSpace: UsedID
 	ShapesSubkey  = []byte{2} // BanSpace: BanShapes
 
+	SwitchesSubkey = []byte{236} // SystemSpace: switches.Records, under the empty key
+
 	SignalSubkey = []byte{fsm.CountedIdent, 3} // SystemSpace: Signal; the table counts them
 )
 

@@ -1,0 +1,65 @@
+package proxy
+
+// What package mirror needs, which stands in front of the proxy.
+
+import (
+	"context"
+	"net"
+
+	"limitd/internal/base/switches"
+)
+
+// Inner is a listener for clients in the proxy's own process.
+type Inner struct {
+	p      *Proxy
+	dialed chan net.Conn
+	open   context.Context
+	close  context.CancelFunc
+}
+
+// Inner returns a listener to pass to Serve.
+func (p *Proxy) Inner() *Inner {
+	in := &Inner{p: p, dialed: make(chan net.Conn)}
+	in.open, in.close = context.WithCancel(context.Background())
+	return in
+}
+
+// Dial opens a client's connection.
+func (in *Inner) Dial(context.Context) (net.Conn, error) {
+	client, server := net.Pipe()
+	select {
+	case in.dialed <- server:
+		return client, nil
+	case <-in.open.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+// Accept implements net.Listener.
+func (in *Inner) Accept() (net.Conn, error) {
+	select {
+	case conn := <-in.dialed:
+		return conn, nil
+	case <-in.open.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+// Close implements net.Listener.
+func (in *Inner) Close() error {
+	in.close()
+	return nil
+}
+
+// Addr implements net.Listener.
+func (in *Inner) Addr() net.Addr { return &net.UnixAddr{Net: "pipe"} }
+
+// Cluster returns the cluster's ID and its switches, or "" if no node knows a leader.
+func (in *Inner) Cluster() (string, switches.Records) {
+	best := in.p.nodes.view().bestInformed()
+	if best == nil {
+		return "", nil
+	}
+	all, _ := switches.Decode([]byte(best.switches)) // if it is invalid, Redis's copy holds
+	return best.history.Cluster, all
+}

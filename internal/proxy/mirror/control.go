@@ -1,0 +1,167 @@
+package mirror
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/base/switches"
+	"limitd/internal/proxy/mirror/board"
+)
+
+const (
+	pollEvery    = 100 * time.Millisecond
+	pollInPause  = 5 * time.Millisecond
+	publishEvery = time.Second
+	pollTimeout  = time.Second
+	// secondOpinion is how long a new proxy waits for limitd's copy of the switch if Redis has none.
+	secondOpinion = 300 * time.Millisecond
+)
+
+// control follows both copies of the switch. Each has its own goroutine, so that a dead store delays nothing.
+type control struct {
+	m    *Mirror
+	name string
+	id   string // of the switch
+
+	heardRedis, heardLimitd atomic.Bool
+
+	// Only the goroutine for Redis uses these.
+	published board.Proxy
+	failing   bool
+}
+
+func newControl(m *Mirror) control {
+	host, _ := os.Hostname()
+	return control{m: m, name: host + "/" + strings.ToLower(rand.Text()[:6]), id: switches.ID(m.cfg.RedisAddr)}
+}
+
+// start polls Redis for the first time. It returns only an error that waiting would not cure.
+func (c *control) start(ctx context.Context) error {
+	err := c.poll(ctx)
+	refused := func(prefix string) bool { return redis.HasErrorPrefix(err, prefix) }
+	switch {
+	case slices.ContainsFunc(words("NOAUTH,WRONGPASS,NOPERM,AUTH,invalid password,unknown command"), refused):
+		return err
+	case errors.Is(err, board.ErrUnsupported), errors.As(err, new(*tls.CertificateVerificationError)):
+		return err
+	}
+	return nil
+}
+
+// awaitSwitch returns once the proxy knows which store answers, or has waited for both in vain.
+func (c *control) awaitSwitch(ctx context.Context) {
+	for began := time.Now(); ctx.Err() == nil && !c.heardLimitd.Load(); time.Sleep(pollInPause) {
+		wait := c.m.cfg.Timeout
+		if c.heardRedis.Load() {
+			wait = secondOpinion
+		}
+		if c.m.gate.position().Number > 0 || time.Since(began) > wait {
+			break
+		}
+	}
+	c.m.cfg.Log.Info("mirroring", "redis", c.m.cfg.RedisAddr, "answering", c.m.Answering(), "name", c.name)
+}
+
+func (c *control) obey(s switches.Switch) {
+	if c.m.gate.move(s) {
+		c.m.cfg.Log.Info("the mirror has switched", "answering", s.Store(), "number", s.Number)
+	}
+}
+
+func (c *control) followLimitd(ctx context.Context) {
+	for ; ctx.Err() == nil; time.Sleep(pollEvery / 2) {
+		cluster, all := c.m.cfg.Limitd.Cluster()
+		if cluster != "" {
+			c.obey(all[c.id].Switch)
+			c.heardLimitd.Store(true)
+		}
+	}
+}
+
+func (c *control) followRedis(ctx context.Context) {
+	for ctx.Err() == nil {
+		err := c.poll(context.WithoutCancel(ctx))
+		if err != nil && !c.failing {
+			c.m.cfg.Log.Error("cannot use the mirror's keys in Redis", "redis", c.m.cfg.RedisAddr, "error", err)
+		} else if err == nil && c.failing {
+			c.m.cfg.Log.Info("the mirror's keys in Redis can be used again")
+		}
+		c.failing = err != nil
+		if pause, _ := c.m.gate.state(); pause != 0 {
+			time.Sleep(pollInPause)
+		} else {
+			time.Sleep(pollEvery)
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), pollTimeout)
+	defer cancel()
+	_ = c.m.cfg.Board.Remove(ctx, c.name) // otherwise it is ignored after board.Gone
+}
+
+// poll obeys the orders in Redis, and publishes the report if it is due.
+func (c *control) poll(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	b := c.m.cfg.Board
+	if !c.heardRedis.Load() {
+		if err := b.Check(ctx); err != nil {
+			return err
+		}
+	}
+	orders, err := b.Orders(ctx)
+	if err != nil {
+		return err
+	}
+	c.obey(orders.Switch)
+	c.m.gate.hold(orders.Pause, orders.PauseLeft)
+	c.m.scripts.setReload(orders.Reload)
+	c.heardRedis.Store(true)
+
+	p := c.report(orders.Now)
+	if p.Switch != orders.Switch {
+		if err := b.Set(ctx, board.Position{Switch: p.Switch, ID: c.id}); err != nil {
+			return err
+		}
+	}
+	changed := p.Switch != c.published.Switch || p.Paused != c.published.Paused || p.Cluster != c.published.Cluster
+	if !changed && p.Seen.Sub(c.published.Seen).Abs() < publishEvery {
+		return nil
+	}
+	p.Unknown = c.m.scripts.unknown(p.Switch.Store())
+	p.Rows, p.Databases = c.m.stats.report(time.Now())
+	if err := b.Publish(ctx, p); err != nil {
+		return err
+	}
+	isNew := c.published.Name == ""
+	c.published = p
+	if isNew { // a pause that has just begun may not be waiting for this proxy
+		return c.poll(ctx)
+	}
+	return nil
+}
+
+// report returns the report without its statistics.
+func (c *control) report(now time.Time) board.Proxy {
+	m := c.m
+	p := board.Proxy{
+		Name: c.name, Seen: now, Redis: m.cfg.RedisAddr, Switch: m.gate.position(),
+		Clients: int(m.clients.Load()), Unnamed: m.unnamed.Load(),
+	}
+	p.Cluster, _ = m.cfg.Limitd.Cluster()
+	// A call is first open, then queued, and then perhaps in doubt. Looking in that order misses none.
+	p.Paused, p.Open = m.gate.state()
+	p.Queued = m.queue.length()
+	if p.Open > 0 || p.Queued > 0 || m.gate.inDoubt() {
+		p.Paused = 0
+	}
+	return p
+}

@@ -1,0 +1,217 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"limitd/internal/base/switches"
+)
+
+// The bounds of the queue. A call that would exceed one is dropped.
+const (
+	maxQueuedBytes = 32 << 20
+	maxQueuedTime  = 5 * time.Second
+	// MaxLanes is also the most connections that the queue opens.
+	MaxLanes = 64
+)
+
+const (
+	mirrorTimeout = 4 * time.Second // with maxQueuedTime, less than board.Gone
+	laneIdle      = time.Minute
+	redialAfter   = 250 * time.Millisecond
+)
+
+// call is a command or a transaction that the first store has run.
+type call struct {
+	commands []*command
+	memory   int
+	first    summary
+	queued   time.Time
+}
+
+func (c *call) add(cmd *command) *call {
+	c.commands = append(c.commands, cmd)
+	c.memory += cmd.memory()
+	return c
+}
+
+// row names the call in the report. A transaction is named by its first different commands.
+func (c *call) row() string {
+	var names []string
+	for _, cmd := range c.commands {
+		name := cmd.row()
+		if len(names) < 6 && name != "EXEC" && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, " ")
+}
+
+// route says which lane a call takes.
+type route struct {
+	store switches.Store
+	login
+}
+
+// queue holds the calls that the second store has not answered.
+type queue struct {
+	m *Mirror
+
+	mu           sync.Mutex
+	lanes        map[route]*lane
+	calls, bytes int
+}
+
+type lane struct {
+	route
+	waiting []*call // guarded by queue.mu
+	wake    chan struct{}
+	conn    *conn
+}
+
+func (q *queue) add(to route, c *call) {
+	c.queued = time.Now()
+	if !q.tryAdd(to, c) {
+		q.m.stats.add(to, c, nil)
+	}
+}
+
+func (q *queue) tryAdd(to route, c *call) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	l := q.lanes[to]
+	if l == nil && len(q.lanes) < MaxLanes {
+		l = &lane{route: to, wake: make(chan struct{}, 1)}
+		q.lanes[to] = l
+		go q.run(l)
+	}
+	if l == nil || q.bytes+c.memory > maxQueuedBytes {
+		return false
+	}
+	q.calls++
+	q.bytes += c.memory
+	l.waiting = append(l.waiting, c)
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+	return true
+}
+
+// finish counts a call and removes it. second is nil for a drop.
+func (q *queue) finish(l *lane, c *call, second *summary) {
+	q.m.stats.add(l.route, c, second)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.calls--
+	q.bytes -= c.memory
+}
+
+func (q *queue) length() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.calls
+}
+
+func (q *queue) drain(timeout time.Duration) {
+	for end := time.Now().Add(timeout); q.length() > 0 && time.Now().Before(end); {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+// run sends a lane's calls until it has been idle for some time.
+func (q *queue) run(l *lane) {
+	ctx, disconnect := context.WithCancel(context.Background())
+	defer disconnect()
+	for calls := q.next(l); calls != nil; calls = q.next(l) {
+		for part := range slices.Chunk(calls, batchCommands) {
+			q.send(ctx, l, part)
+			clear(part)
+		}
+	}
+}
+
+// next waits for calls. If none come, it removes the lane and returns nil.
+func (q *queue) next(l *lane) (calls []*call) {
+	for idle := false; calls == nil && !idle; {
+		select {
+		case <-l.wake:
+		case <-time.After(laneIdle):
+			idle = true
+		}
+		q.mu.Lock()
+		calls, l.waiting = l.waiting, nil
+		if calls == nil && idle {
+			delete(q.lanes, l.route)
+		}
+		q.mu.Unlock()
+	}
+	return calls
+}
+
+// send gives calls to the second store, at most once.
+func (q *queue) send(ctx context.Context, l *lane, calls []*call) {
+	var refusal *summary
+	for {
+		for len(calls) > 0 && (refusal != nil || time.Since(calls[0].queued) > maxQueuedTime) {
+			q.finish(l, calls[0], refusal)
+			calls = calls[1:]
+		}
+		if len(calls) == 0 {
+			return
+		}
+		if l.conn.isOpen() {
+			break
+		}
+		refusal = q.connect(ctx, l)
+	}
+	var commands []*command
+	for _, c := range calls {
+		commands = append(commands, c.commands...)
+	}
+	l.conn.loadScripts(commands)
+	replies, _ := l.conn.exchange(commands) // the calls without replies are drops
+	for _, c := range calls {
+		n := min(len(c.commands), len(replies))
+		q.finish(l, c, q.result(l, c, replies[:n]))
+		replies = replies[n:]
+	}
+}
+
+// connect makes one attempt. It returns the store's error if that refuses the login.
+func (q *queue) connect(ctx context.Context, l *lane) *summary {
+	var err error
+	l.conn, err = q.m.connect(ctx, l.store, l.login, mirrorTimeout)
+	if err == nil {
+		l.conn.setName("")
+		q.m.scripts.distrust(l.store)
+		return nil
+	}
+	time.Sleep(redialAfter)
+	if refused, ok := errors.AsType[loginError](err); ok {
+		return &summary{err: string(refused)}
+	}
+	return nil
+}
+
+// result sums up the second store's replies to a call, or returns nil if one is missing.
+func (q *queue) result(l *lane, c *call, replies []*reply) *summary {
+	if len(replies) < len(c.commands) {
+		return nil
+	}
+	r := replies[len(replies)-1]
+	if i := slices.IndexFunc(replies, (*reply).failed); i >= 0 { // it says more than EXECABORT
+		r = replies[i]
+	}
+	for _, cmd := range c.commands {
+		q.m.scripts.note(l.store, cmd, r)
+	}
+	if r.hasError("READONLY") { // Redis has failed over, and its name now leads elsewhere
+		l.conn.close()
+	}
+	return &r.summary
+}

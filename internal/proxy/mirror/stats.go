@@ -1,0 +1,118 @@
+package mirror
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"limitd/internal/base/switches"
+	"limitd/internal/proxy/mirror/board"
+)
+
+const (
+	maxRows = 64 // further commands share the row "others"
+	// The recent counts are those of the present period and the one before.
+	period = 30 * time.Second
+)
+
+type stats struct {
+	mu        sync.Mutex
+	rows      map[string]*row
+	databases map[int]bool
+	total     board.Counts
+	began     time.Time // of the present period
+}
+
+type row struct {
+	board.Row
+	present board.Counts
+}
+
+func newStats() stats {
+	return stats{rows: map[string]*row{}, databases: map[int]bool{}, began: time.Now()}
+}
+
+// add counts a call with the second store's reply, which is nil for a drop.
+func (s *stats) add(to route, c *call, second *summary) {
+	name := c.row()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.databases[to.db] = true
+	if s.rows[name] == nil && len(s.rows) >= maxRows {
+		name = "others"
+	}
+	if s.rows[name] == nil {
+		s.rows[name] = &row{}
+	}
+	r := s.rows[name]
+	counts := r.compare(to.store, &c.first, second)
+	for _, sum := range []*board.Counts{&s.total, &r.Total, &r.Recent, &r.present} {
+		sum.Add(counts)
+	}
+}
+
+// compare returns the counts of one call, and keeps its error. to is the second store.
+func (r *row) compare(to switches.Store, first, second *summary) board.Counts {
+	switch {
+	case second == nil:
+		return board.Counts{Calls: 1, Drops: 1}
+	case first.err == "" && second.err != "":
+		r.Error = string(to) + ": " + second.err
+		r.Lasting = to == switches.Limitd && second.hasError("ERR", "NOPERM", "NOAUTH", "WRONGPASS")
+		return board.Counts{Calls: 1, Errors: 1}
+	case first.err != "" && second.err == "":
+		r.Error = string(to.Other()) + ": " + first.err
+		return board.Counts{Calls: 1, Errors: 1}
+	}
+	r.Lasting = false
+	if to == switches.Redis {
+		return board.Counts{Calls: 1, Compared: 1, Redis: second.Sums, Limitd: first.Sums}
+	}
+	return board.Counts{Calls: 1, Compared: 1, Redis: first.Sums, Limitd: second.Sums}
+}
+
+// report returns the rows and the databases in use. It also begins the next period when that is due.
+func (s *stats) report(now time.Time) (map[string]board.Row, []int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	over := now.Sub(s.began) >= period
+	if over {
+		s.began = now
+	}
+	rows := map[string]board.Row{}
+	for name, r := range s.rows {
+		if over {
+			r.Recent = r.present
+			r.present = board.Counts{}
+		}
+		rows[name] = r.Row
+	}
+	return rows, slices.Sorted(maps.Keys(s.databases))
+}
+
+// Metrics returns what the mirror adds to the proxy's metrics.
+func (m *Mirror) Metrics() []prometheus.Collector {
+	calls := func(result string, count *int64) prometheus.Collector {
+		opts := prometheus.CounterOpts{
+			Name: "limitd_proxy_mirror_calls_total", Help: "Calls for the store that does not answer.",
+			ConstLabels: prometheus.Labels{"result": result},
+		}
+		return prometheus.NewCounterFunc(opts, func() float64 {
+			m.stats.mu.Lock()
+			defer m.stats.mu.Unlock()
+			return float64(*count)
+		})
+	}
+	opts := prometheus.GaugeOpts{Name: "limitd_proxy_mirror_switched", Help: "1 while limitd answers, and 0 while Redis does."}
+	switched := prometheus.NewGaugeFunc(opts, func() float64 {
+		if m.Answering() == switches.Limitd {
+			return 1
+		}
+		return 0
+	})
+	total := &m.stats.total
+	return []prometheus.Collector{switched, calls("mirrored", &total.Compared), calls("dropped", &total.Drops), calls("error", &total.Errors)}
+}
