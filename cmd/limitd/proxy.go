@@ -18,6 +18,7 @@ import (
 
 	"limitd/internal/base/logging"
 	"limitd/internal/base/osutil"
+	"limitd/internal/cli/redisimport"
 	"limitd/internal/client"
 	"limitd/internal/config"
 	"limitd/internal/proxy"
@@ -31,6 +32,15 @@ type proxyFlags struct {
 	maxRequest, maxBuffers string
 	logFormat              string
 	insecure, extension    bool
+	mirror                 string
+	sourceFiles            redisimport.TLSFiles
+}
+
+// proxyParts is a proxy in any of its modes.
+type proxyParts struct {
+	serve   func(context.Context, net.Listener)
+	reload  func()
+	handler http.Handler
 }
 
 func newProxy() *cobra.Command {
@@ -59,6 +69,8 @@ stand for several nodes.`,
 	flags.StringVar(&f.maxBuffers, "max-buffers", "256MiB", "`SIZE` of the large commands and replies of all connections together")
 	flags.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log: text or json")
 	flags.BoolVar(&f.extension, "lambda-extension", false, "run as an extension of AWS Lambda, and stop with its environment")
+	flags.StringVar(&f.mirror, "mirror", "", "`URL` of a Redis that answers until limitd mirror switch, while limitd gets the same commands")
+	sourceFlags(cmd, &f.sourceFiles)
 	f.tlsFlags(cmd)
 	return cmd
 }
@@ -77,6 +89,8 @@ func (f *proxyFlags) check() error {
 		return fmt.Errorf("--max-request-bytes %.32q: expected 64KiB to 1GiB", f.maxRequest)
 	case buffers.UnmarshalText([]byte(f.maxBuffers)) != nil || buffers < 4*request:
 		return fmt.Errorf("--max-buffers %.32q: expected a size of at least 4 times --max-request-bytes", f.maxBuffers)
+	case f.mirror == "" && f.sourceFiles != (redisimport.TLSFiles{}):
+		return errors.New("--source-cacert, --source-cert and --source-key need --mirror")
 	case f.logFormat != "text" && f.logFormat != "json":
 		return fmt.Errorf("--log-format %.32q: expected text or json", f.logFormat)
 	}
@@ -94,6 +108,17 @@ func (f *proxyFlags) check() error {
 	return err
 }
 
+func (f *proxyFlags) assemble(cmd *cobra.Command) (*proxyParts, error) {
+	if cmd.Flags().Changed("mirror") { // an empty variable must not let limitd answer
+		return f.mirroringProxy(cmd.Context())
+	}
+	p, err := proxy.New(f.cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &proxyParts{p.Serve, p.Reload, p.Handler(p.Ready)}, nil
+}
+
 func (f *proxyFlags) run(cmd *cobra.Command) error {
 	log := logging.New(cmd.ErrOrStderr(), f.logFormat, slog.LevelInfo)
 	logUnknownVariables(log, cmd.Flags(), clientVariables)
@@ -102,7 +127,7 @@ func (f *proxyFlags) run(cmd *cobra.Command) error {
 	}
 	f.cfg.Log = log
 	f.cfg.MaxClients = fitDescriptors(f.cfg.MaxClients, log)
-	p, err := proxy.New(f.cfg)
+	p, err := f.assemble(cmd)
 	if err != nil {
 		return err
 	}
@@ -114,7 +139,7 @@ func (f *proxyFlags) run(cmd *cobra.Command) error {
 	defer signal.Stop(hangUps)
 	go func() {
 		for range hangUps {
-			p.Reload()
+			p.reload()
 		}
 	}()
 	ln, err := f.listener()
@@ -127,7 +152,7 @@ func (f *proxyFlags) run(cmd *cobra.Command) error {
 		if err != nil {
 			return fmt.Errorf("--http-listen %s: %w", f.httpListen, osutil.Cause(err))
 		}
-		server := &http.Server{Handler: p.Handler(), ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
+		server := &http.Server{Handler: p.handler, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
 		defer server.Close()
 		go server.Serve(netutil.LimitListener(httpLn, maxProxyHTTP))
 	}
@@ -135,21 +160,21 @@ func (f *proxyFlags) run(cmd *cobra.Command) error {
 	if f.extension {
 		err = serveAsExtension(ctx, p, ln)
 	} else {
-		p.Serve(ctx, ln)
+		p.serve(ctx, ln)
 	}
 	log.Info("stopped")
 	return err
 }
 
 // serveAsExtension serves until ctx ends, or Lambda shuts the environment down.
-func serveAsExtension(ctx context.Context, p *proxy.Proxy, ln net.Listener) error {
+func serveAsExtension(ctx context.Context, p *proxyParts, ln net.Listener) error {
 	serving, stop := context.WithCancel(ctx)
 	result := make(chan error, 1)
 	go func() {
 		result <- lambda.Run(ctx)
 		stop()
 	}()
-	p.Serve(serving, ln)
+	p.serve(serving, ln)
 	if err := <-result; err != nil && ctx.Err() == nil {
 		return fmt.Errorf("--lambda-extension: %w", err)
 	}

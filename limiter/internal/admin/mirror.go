@@ -38,6 +38,9 @@ func (a *Admin) storeSwitch(id string, r switches.Record) (call.Reply, error) {
 // PauseSwitch begins a pause.
 func (a *Admin) PauseSwitch(q *request.PauseSwitch) (call.Reply, error) {
 	r := a.Switches()[q.ID]
+	if r.Limitd {
+		return call.Reply{}, errors.New("limitd answers already")
+	}
 	if q.Number <= max(r.Number, r.Next) || a.tx.Now < r.Until {
 		return call.Reply{}, errors.New("another switch has begun; try again in a few seconds")
 	}
@@ -51,6 +54,8 @@ func (a *Admin) SetSwitch(q *request.SetSwitch) (call.Reply, error) {
 	switch {
 	case string(next.Store()) != q.Store:
 		return call.Reply{}, errors.New("the store is redis or limitd")
+	case next == r.Switch:
+		return data.OK, nil
 	case switches.Later(r.Switch, next) != next:
 		return call.Reply{}, errSwitchMoved
 	case next.Limitd && !r.PausedFor(q.Number, a.tx.Now):

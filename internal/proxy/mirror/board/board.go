@@ -27,12 +27,21 @@ const (
 	Gone = 10 * time.Second
 	// ReloadFor is how long a request to reload scripts stays in force.
 	ReloadFor = time.Hour
-	// ClientName begins the name of each connection on which a proxy sends its clients' commands to Redis.
+	// ClientName begins the name of each of the mirror's connections to Redis.
 	ClientName = "limitd-mirror:"
 )
 
 // Board reads and writes the keys.
 type Board struct{ Redis *redis.Client }
+
+// New returns the board in a Redis. The client must not have been used yet.
+func New(r *redis.Client) Board {
+	r.Options().OnConnect = func(ctx context.Context, c *redis.Conn) error {
+		c.ClientSetName(ctx, ClientName) // its user may not be allowed to
+		return nil
+	}
+	return Board{r}
+}
 
 // ErrUnsupported marks a Redis that cannot be mirrored.
 var ErrUnsupported = errors.New("the mirror needs the primary endpoint of a Redis without cluster mode or Sentinel")
