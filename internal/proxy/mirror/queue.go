@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -37,6 +39,23 @@ func (c *call) add(cmd *command) *call {
 	c.commands = append(c.commands, cmd)
 	c.memory += cmd.memory()
 	return c
+}
+
+// results returns, for each command, a reply that says whether it has run. That is the call's own reply,
+// unless only some commands of a transaction have failed.
+func (c *call) results(r *reply) []*reply {
+	all := slices.Repeat([]*reply{r}, len(c.commands))
+	if r.err == "" || r.failed() {
+		return all
+	}
+	_, items, _ := bytes.Cut(r.raw, []byte("\r\n"))
+	in := bufio.NewReader(bytes.NewReader(items))
+	for i := 1; i < len(all)-1; i++ { // between MULTI and EXEC
+		if item, err := readReply(in); err == nil {
+			all[i] = item
+		}
+	}
+	return all
 }
 
 // row names the call in the report. A transaction is named by its first different commands.
@@ -207,8 +226,8 @@ func (q *queue) result(l *lane, c *call, replies []*reply) *summary {
 	if i := slices.IndexFunc(replies, (*reply).failed); i >= 0 { // it says more than EXECABORT
 		r = replies[i]
 	}
-	for _, cmd := range c.commands {
-		q.m.scripts.note(l.store, cmd, r)
+	for i, result := range c.results(r) {
+		q.m.scripts.note(l.store, c.commands[i], result)
 	}
 	if r.hasError("READONLY") { // Redis has failed over, and its name now leads elsewhere
 		l.conn.close()

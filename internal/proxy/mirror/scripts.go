@@ -40,7 +40,7 @@ func (r *remembered) unknown(first switches.Store) bool {
 	return r.load == nil && r.has[first] && tried && !has
 }
 
-// note learns from a store's reply to a command. For a command in a transaction, that is the reply of EXEC.
+// note learns from a store's reply to a command.
 func (s *scripts) note(store switches.Store, c *command, r *reply) {
 	if c.sha == "" {
 		return

@@ -200,7 +200,7 @@ func (s *session) note(c *command, r *reply) {
 	case c.instead != nil:
 	case c.name == "EXEC" && s.multi != nil:
 		if !r.failed() && !r.isNull() {
-			s.mirror(s.multi.add(c), r)
+			s.mirrorTransaction(c, r)
 		}
 		s.endTransaction()
 	case r.failed() && s.multi != nil:
@@ -216,6 +216,7 @@ func (s *session) note(c *command, r *reply) {
 	case c.name == "WATCH", c.name == "UNWATCH":
 		s.watching = c.name == "WATCH"
 	case c.isMirrored():
+		s.m.scripts.note(s.first.store, c, r)
 		s.mirror(new(call).add(c), r)
 	default:
 		s.updateLogin(c)
@@ -234,10 +235,24 @@ func (s *session) updateLogin(c *command) {
 	}
 }
 
-func (s *session) mirror(c *call, r *reply) {
-	for _, cmd := range c.commands {
-		s.m.scripts.note(s.first.store, cmd, r)
+// mirrorTransaction queues those commands of a transaction that have run. EXEC goes on after a NOSCRIPT.
+func (s *session) mirrorTransaction(exec *command, r *reply) {
+	whole := s.multi.add(exec)
+	ran := new(call)
+	for i, result := range whole.results(r) {
+		c := whole.commands[i]
+		s.m.scripts.note(s.first.store, c, result)
+		if result.ran(c) {
+			ran.add(c)
+		}
 	}
+	if len(ran.commands) < len(whole.commands) {
+		r.err = "" // the second store cannot give it
+	}
+	s.mirror(ran, r)
+}
+
+func (s *session) mirror(c *call, r *reply) {
 	to := route{s.first.store.Other(), s.login}
 	to.name = ""
 	c.first = r.summary
