@@ -54,7 +54,7 @@ func TestMixesOfFeatures(t *testing.T) {
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
 		"exported beside an open period", "export refused",
 		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst", "found a denied key",
-		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "resumed", "admitted regionally",
+		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "copied in a pause", "resumed", "admitted regionally",
 		"charged on expiry", "charged on expiry at full memory", "charged on expiry after an edit", "job committed late",
 		"called a shared function", "called a tenant's function", "function rolled back",
 		"resent by the follower", "resent by the proxy", "resent at full memory", "resent in a later window", "resent without a quorum",
@@ -68,7 +68,7 @@ func TestMixesOfFeatures(t *testing.T) {
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
 	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate, (*mix).viewKeys, (*mix).callFunction},
-	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).export, (*mix).provide, (*mix).startJob, (*mix).endJob, (*mix).edge, (*mix).loseReplies, (*mix).proxy},
+	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).export, (*mix).provide, (*mix).moveSwitch, (*mix).startJob, (*mix).endJob, (*mix).edge, (*mix).loseReplies, (*mix).proxy},
 )
 
 const mixWindow = time.Minute
@@ -121,6 +121,7 @@ type mix struct {
 	doubtful  map[string]int  // units that degraded calls may have been charged
 	ledger    mixLedger
 	provider  mixProvider
+	mirror    mixSwitch
 	jobs      mixJobs
 	proxied   mixProxy
 	functions mixFunctions

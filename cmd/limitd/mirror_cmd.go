@@ -33,7 +33,7 @@ See docs/migrate.md.`,
 	f.flags(cmd)
 	move := &cobra.Command{
 		Use: "switch URL limitd|redis", Short: "Make the other store answer, after a pause of at most 2 s",
-		Example: "  limitd mirror switch redis://10.0.0.5 limitd --exact 'LIMITS*/month'\n  limitd mirror switch redis://10.0.0.5 redis",
+		Example: "  limitd mirror switch redis://10.0.0.5 limitd --exact 'LIMITS*/month*'\n  limitd mirror switch redis://10.0.0.5 redis",
 		Args:    cobra.ExactArgs(2), RunE: f.withStores(f.move),
 	}
 	move.Flags().StringArrayVar(&f.options.Exact, "exact", nil, "glob `PATTERN` of keys to copy during the pause, so that their counts are exact; can be repeated")

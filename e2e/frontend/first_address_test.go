@@ -89,6 +89,8 @@ limits = "concurrent:2"
 		{line: "import redis redis://127.0.0.1:6379 --match imported", want: "1"},
 		{line: "snapshot save", want: `^` + regexp.QuoteMeta(b.Dir) + `\S+\n$`},
 		{line: "snapshot save --output current.snapshot", want: `^current.snapshot\n$`},
+		{line: "mirror status redis://127.0.0.1:6379", want: `limitd:\n  no proxy mirrors`, fails: true},
+		{line: "mirror switch redis://127.0.0.1:6379 redis", want: `--mirror\nredis answers`},
 		{line: "snapshot confirm current.snapshot", want: "confirmed"},
 		{line: "backup --dir backups --keep 1", want: `backups/limitd-`},
 		{line: "cluster init", want: "a cluster already exists"},
@@ -123,7 +125,7 @@ limits = "concurrent:2"
 
 	// These take one address, or inherit the flag and call no node.
 	ran += "proxy\n" // it chooses among the nodes itself, which e2e/clients tests
-	ran += "cluster leave\npolicy check\npolicy import\npolicy schema\nsnapshot inspect\nsnapshot restore\n"
+	ran += "cluster leave\nmirror reload-scripts\npolicy check\npolicy import\npolicy schema\nsnapshot inspect\nsnapshot restore\n"
 	for _, name := range subcommandsWithAddr(t) {
 		if !regexp.MustCompile(`(?m)^` + name + `\b`).MatchString(ran) {
 			t.Errorf("limitd %s is not in the table", name)

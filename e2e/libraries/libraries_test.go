@@ -98,11 +98,11 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 	run(sliding, "boundary:", "hit=allow hit=deny")
 	handoff()
 
-	page, _ := os.ReadFile("../../docs/migrate.md")
+	page, _ := os.ReadFile("../../docs/libraries.md")
 	for _, pair := range pairs {
 		for _, name := range pair[0].libraries() {
 			if name, _, _ = strings.Cut(name, ","); !strings.Contains(string(page), "| "+name+" |") {
-				t.Errorf("docs/migrate.md does not list %s", name)
+				t.Errorf("docs/libraries.md does not list %s", name)
 			}
 		}
 	}

@@ -114,7 +114,6 @@ func TestEveryPageWithCodeHasItsTest(t *testing.T) {
 		"docs/llm.md":               "TestTheLLMPageShowsTheExamples",
 		"docs/login-recipes.md":     "TestManualQuotesTheLoginRecipes, test_recipes.py and refusals.test.ts",
 		"docs/providers.md":         "TestSDKProviderPage",
-		"docs/migrate.md":           "TestPagesRun",
 		"docs/node.md":              "testNodeExamples",
 		"docs/python.md":            "test_manual",
 		"docs/tutorial.md":          "TestSDKTutorial",

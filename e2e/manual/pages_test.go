@@ -28,7 +28,7 @@ func TestPagesAskACluster(t *testing.T) {
 	if err := os.Symlink(testenv.Program(t, "redis-cli"), filepath.Join(bin, "redis-cli")); err != nil {
 		t.Fatal(err)
 	}
-	for page, least := range map[string]int{"commands.md": 10, "clients.md": 2, "idempotency.md": 6, "migrate.md": 3, "data.md": 5, "holds.md": 7, "leases.md": 4, "policies.md": 12} {
+	for page, least := range map[string]int{"commands.md": 10, "clients.md": 2, "idempotency.md": 6, "libraries.md": 3, "data.md": 5, "holds.md": 7, "leases.md": 4, "policies.md": 12} {
 		t.Run(page, func(t *testing.T) {
 			flush(c, c.Nodes[0])
 			if asked := pages.Run(t, c, page, bin); asked < least {

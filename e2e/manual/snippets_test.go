@@ -25,7 +25,7 @@ func TestPagesRun(t *testing.T) {
 	c := framework.StartPatientCluster(t, 3)
 
 	var all []pages.Snippet
-	for _, page := range []string{"clients.md", "clients-reference.md", "security.md", "migrate.md"} {
+	for _, page := range []string{"clients.md", "clients-reference.md", "security.md"} {
 		all = append(all, pages.Snippets(t, page)...)
 	}
 	node := newLossy(t, c.Nodes[0].Addr, "user:42")
