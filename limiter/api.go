@@ -176,6 +176,10 @@ const (
 	CommandSignal         = request.NameSignal
 	CommandCalendar       = request.NameSetCalendar
 	CommandConfirmBackup  = request.NameConfirmBackup
+	CommandGetSwitches    = request.NameGetSwitches
+	CommandPauseSwitch    = request.NamePauseSwitch
+	CommandSetSwitch      = request.NameSetSwitch
+	CommandFence          = request.NameFence
 	CommandCalendarOffset = request.NameGetCalendar
 	CommandKeys           = call.CommandKeys
 	CommandWatch          = call.CommandWatch
