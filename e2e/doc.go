@@ -19,6 +19,8 @@
 //	churn       churn        random membership changes while nodes are killed
 //	fleet       fleet        thousands of TLS clients, and proxies that see two clusters
 //	sick        sick         Flask and Express, while nodes are slow or have no quorum
+//	mirror      e2e          a switch from Redis and back
+//	            mirror       the same with Flask and Express, kills and a sick cluster
 //	kubernetes  kubernetes   the Helm chart on Kubernetes, with a harness of its own
 //
 // The folder clients is a program that runs real Redis clients, and jvm has the Java drivers.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/time/rate"
 
+	"limitd/internal/cli/mirrorctl"
 	"limitd/internal/cli/redisimport"
 )
 
@@ -58,6 +59,10 @@ each library, docs/migrate-reference.md.`,
 			}
 			if o.DB < 0 || o.DB > 15 {
 				return fmt.Errorf("limitd has the databases 0 to 15, not %d; choose one with --db", o.DB)
+			}
+			o.Fence, err = mirrorctl.ImportFence(cmd.Context(), o.Source, c.Client)
+			if err != nil {
+				return err
 			}
 			return c.importRedis(cmd, o)
 		},

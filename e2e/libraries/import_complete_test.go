@@ -3,13 +3,11 @@
 package libraries
 
 import (
-	"bytes"
-	"io"
-	"net"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"limitd/e2e/framework"
 )
@@ -35,9 +33,14 @@ func importMeetsANewKey(t *testing.T, im importRun) {
 	framework.WantReply(t, from, "1", "RPUSH", "n:list", "redis")
 	race := func(code int, counts, winner string, flags ...string) {
 		framework.WantReply(t, to, "", "DEL", "n:string", "n:list")
-		relay := beforeFirstTransaction(t, im.to.Addr, func() {
+		appear := sync.OnceFunc(func() {
 			to.Set(t.Context(), "n:string", "limitd", 0)
 			to.RPush(t.Context(), "n:list", "limitd")
+		})
+		relay := framework.StartRelay(t, im.to.Addr, nil, func(sent string) {
+			if strings.Contains(sent, "MULTI") {
+				appear()
+			}
 		})
 		im.want(code, counts, append(flags, "redis://"+source, "--match", "n:*", "--addr", relay)...)
 		framework.WantReply(t, to, winner, "GET", "n:string")
@@ -45,45 +48,6 @@ func importMeetsANewKey(t *testing.T, im importRun) {
 	}
 	race(2, "skipped=2", "limitd")
 	race(0, "copied=2", "redis", "--replace")
-}
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
-
-// beforeFirstTransaction returns the address of a relay that calls do before it passes on the first MULTI.
-func beforeFirstTransaction(t *testing.T, to string, do func()) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	do = sync.OnceFunc(do)
-	relay := func(client net.Conn) {
-		defer client.Close()
-		server, err := net.Dial("tcp", to)
-		if err != nil {
-			return
-		}
-		defer server.Close()
-		go io.Copy(client, server)
-		io.Copy(writerFunc(func(p []byte) (int, error) {
-			if bytes.Contains(p, []byte("MULTI")) {
-				do()
-			}
-			return server.Write(p)
-		}), client)
-	}
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go relay(client)
-		}
-	}()
-	return listener.Addr().String()
 }
 
 func importCleansUpARehearsal(t *testing.T, im importRun) {
@@ -108,6 +72,20 @@ func importCleansUpARehearsal(t *testing.T, im importRun) {
 	framework.WantReply(t, to, "[r:count r:native]", "KEYS", "r:*")
 	framework.WantReply(t, to, "[1 1]", "MGET", "r:count", "unrelated")
 	im.want(2, "unchanged=1", append(args, "--match", "limitd:*")...) // the import's own record stays
+}
+
+// A user who has only the documented permissions, and only the application's keys, can import.
+func TestLibrariesImportAsARestrictedUser(t *testing.T) {
+	c := framework.NewCluster(t, 1, "[[user]]\nname = 'app'\npassword = 's3cret'\ncommands = ['data', 'limit']\nkeys = ['app:*', 'limitd:ready']")
+	to, source := c.Nodes[0], launchRedis(t)
+	to.Client.Options().Username = "app"
+	to.Client.Options().Password = "s3cret"
+	c.StartAll()
+	framework.Eventually(t, time.Minute, "the feature level", func() bool { return to.Client.SAdd(t.Context(), "app:stale", 1).Err() == nil })
+	framework.WantReply(t, framework.Dial(t, source), "OK", "MSET", "app:count", 1, "foreign", 1)
+	im, args := importRun{t, to}, []string{"redis://" + source, "--user", "app", "--password", "s3cret", "--match", "app:*"}
+	im.want(0, "copied=1", args...)
+	im.want(2, "deleted=1 skipped=1 unchanged=1", append(args, "--match", "*", "--replace", "--prune")...)
 }
 
 func importCopiesFunctions(t *testing.T, im importRun) {

@@ -24,7 +24,7 @@ const (
 )
 
 // ErrFenced means that limitd rejected a write because of Options.Fence.
-var ErrFenced = errors.New("limitd no longer accepts the copy")
+var ErrFenced = errors.New("limitd has rejected the copy because of a switch of the mirror; see limitd mirror status")
 
 // Options say what to import and how.
 type Options struct {

@@ -1,0 +1,124 @@
+//go:build libraries
+
+package libraries
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"limitd/e2e/framework"
+	"limitd/internal/testutil/testenv"
+)
+
+// mirrored is a proxy with both stores.
+type mirrored struct {
+	t                    *testing.T
+	proxy, redis, limitd string
+}
+
+func startMirrored(t *testing.T) mirrored {
+	node := framework.StartPatientCluster(t, 1).Leader()
+	framework.Eventually(t, time.Minute, "the feature level", func() bool { return node.Client.WritesEntry() == framework.ThisEntry })
+	m := mirrored{t, framework.ReserveAddr(t, 1), launchRedis(t), node.Addr}
+	framework.Launch(t, t.TempDir(), "proxy", "proxy", "--addr", m.limitd, "--mirror", "redis://"+m.redis, "--listen", m.proxy)
+	r := framework.Dial(t, m.proxy)
+	framework.Eventually(t, time.Minute, "the proxy", func() bool { return r.Ping(t.Context()).Err() == nil })
+	return m
+}
+
+// switchTo switches without --force, once the proxy's report covers all calls so far.
+func (m mirrored) switchTo(store string, exact ...string) {
+	m.t.Helper()
+	marker := map[string]string{"limitd": "STRLEN", "redis": "SCARD"}[store] // no library sends these
+	framework.WantReply(m.t, framework.Dial(m.t, m.proxy), "0", marker, "marker")
+	framework.Eventually(m.t, time.Minute, "the proxy's report", func() bool {
+		report, _, _ := framework.RunCLI(m.t, "mirror", "status", "redis://"+m.redis, "--addr", m.limitd)
+		return strings.Contains(report, marker)
+	})
+	args := []string{"mirror", "switch", "redis://" + m.redis, store, "--addr", m.limitd}
+	for _, pattern := range exact {
+		args = append(args, "--exact", pattern)
+	}
+	if stdout, stderr, code := framework.RunCLI(m.t, args...); code != 0 || !strings.Contains(stdout, store+" answers now") {
+		m.t.Fatalf("%q: exit code %d\n%s%s", args, code, stdout, stderr)
+	}
+}
+
+// Each library spends one unit of its three on Redis, one on limitd, and one on Redis again.
+func TestLibrariesUnderTheMirror(t *testing.T) {
+	forEachDriver(t, func(t *testing.T, start func(string) libraryDriver) {
+		m := startMirrored(t)
+		d := start(m.proxy)
+		names := slices.DeleteFunc(d.libraries(), func(name string) bool { return name == "bottleneck" })
+		hit := func(user, results string) {
+			t.Helper()
+			for _, name := range names {
+				wantHits(t, d, name, "quota:"+user+name, results)
+			}
+		}
+		var exact []string
+		for _, name := range names {
+			exact = append(exact, documentedPatterns(t, name)...)
+		}
+		hit("both-ways", "allow")
+		hit("one-way", "allow allow")
+		hit("spent", "allow allow allow deny")
+		m.switchTo("limitd", exact...)
+		hit("both-ways", "allow")
+		hit("one-way", "allow deny")
+		hit("spent", "deny")
+		m.switchTo("redis")
+		hit("both-ways", "allow deny")
+		hit("one-way", "deny")
+	})
+}
+
+func TestLibrariesMirrorRefusesBottleneck(t *testing.T) {
+	d := startLineDriver(t, nodeWithLibraries(t), "node/libraries.mjs", framework.PortOf(startMirrored(t).proxy))
+	if got := d.ask("bottleneck", "hit", "ann"); !strings.Contains(got, "does not support SUBSCRIBE") {
+		t.Errorf("bottleneck got %q %s", got, d.log.String())
+	}
+}
+
+func TestLibrariesPyrateUnderTheMirror(t *testing.T) {
+	m := startMirrored(t)
+	d := startLineDriver(t, testenv.Program(t, "python3-limits"), "python_pyrate.py", framework.PortOf(m.proxy))
+	put := func(want string) {
+		t.Helper()
+		if got := d.ask("pyrate-limiter", "put", "10"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	put("True 10")
+	m.switchTo("limitd")
+	put("True 20")
+	m.switchTo("redis")
+	put("True 30")
+}
+
+func TestLibrariesSpringCloudGatewayUnderTheMirror(t *testing.T) {
+	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer app.Close()
+	m := startMirrored(t)
+	site := startSpring(t, javaProgram(t, "../jvm/gateway", "gateway.Gateway"), "app="+app.URL, "spring.data.redis.port="+framework.PortOf(m.proxy))
+	admit := func(n int) {
+		for range n {
+			if status, body := framework.Fetch(site + "/api/a?user=ann"); status != http.StatusOK {
+				t.Fatal(status, body)
+			}
+		}
+	}
+	admit(400)
+	m.switchTo("limitd", documentedPatterns(t, "Spring Cloud Gateway")...)
+	admit(400)
+	m.switchTo("redis")
+	var n gatewayCounts
+	n.exhaust(t, site, func() {})
+	if n.checked.Load() != 200 || n.unchecked.Load() != 0 {
+		t.Errorf("%d of the last 200 were admitted, and %d unchecked", n.checked.Load(), n.unchecked.Load())
+	}
+}

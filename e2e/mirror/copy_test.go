@@ -1,0 +1,75 @@
+//go:build mirror
+
+package mirror
+
+import (
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"limitd/e2e/framework"
+	"limitd/internal/testutil/testenv"
+)
+
+// The switch overtakes a write or a deletion that an import has already sent.
+func TestLateImportChangesNothing(t *testing.T) {
+	for name, command := range map[string][]any{
+		"string":     {"SET", "quota", 1},
+		"collection": {"HSET", "quota", "n", 1},
+		"deletion":   {"DEL", "quota"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startSite(t, redisServer, 1)
+			s.startProxy()
+			framework.WantReply(t, s.redis.client, "", command...)
+			framework.WantReply(t, s.cluster.Leader().Client, "OK", "SET", "quota", 5)
+			var switched sync.WaitGroup
+			switched.Add(1)
+			var held framework.Output
+			relayed := *s
+			relayed.nodes = framework.StartRelay(t, s.nodes, nil, func(sent string) {
+				if strings.Contains(sent, "FENCE") {
+					held.Write([]byte(sent))
+					switched.Wait()
+				}
+			})
+			late := relayed.launch("import redis URL --match quota --replace --prune")
+			framework.Eventually(t, time.Minute, "the import writes", func() bool { return held.String() != "" })
+			s.await(0, "", "mirror switch URL limitd")
+			switched.Done()
+			if late.Wait(time.Minute) != 2 || !strings.Contains(late.Out.String(), "a switch of the mirror") {
+				t.Error("the import has not reported the switch")
+			}
+			framework.WantReply(t, s.cluster.Leader().Client, "5", "GET", "quota")
+		})
+	}
+}
+
+// On a machine that is too slow for that many keys, the switch must be refused.
+func TestTwentyThousandExactKeys(t *testing.T) {
+	for kind, write := range map[string]string{"strings": "'SET', key, i", "hashes": "'HSET', key, 'n', i"} {
+		t.Run(kind, func(t *testing.T) {
+			s := startSite(t, redisServer, 3)
+			proxy := s.startProxy()
+			framework.WantReply(t, s.redis.client, "1", "EVAL",
+				"for i = 1, 20000 do local key = 'quota:' .. i redis.call("+write+") redis.call('EXPIRE', key, 3600) end return 1", 0)
+			s.await(0, "", "mirror status URL")
+			began := time.Now()
+			s.run(0, "import redis URL --match quota:*")
+			t.Log("the import took", time.Since(began))
+			output, code := s.try("mirror switch URL limitd --exact quota:*")
+			switch {
+			case code == 0 && strings.Contains(output, "20000 keys are exact"):
+				t.Log(output)
+				awaitAnswering(t, "limitd", proxy)
+			case strings.Contains(output, "the pause allows"), strings.Contains(output, "the pause has ended"):
+				testenv.Inconclusive(t, "%s", output)
+				awaitAnswering(t, "redis", proxy)
+			default:
+				t.Error(output)
+			}
+		})
+	}
+}
