@@ -62,6 +62,7 @@ func (s *Stores) Status(ctx context.Context) (*Report, error) {
 	r.Answering = r.survey.Store()
 	r.checkProxies()
 	r.checkRows()
+	r.checkRefused()
 	s.findBypass(ctx, r)
 	return r, nil
 }
@@ -145,6 +146,18 @@ func (r *Report) checkProxies() {
 			r.object(Blocks, "the proxies know Redis as both %s and %s; give all the same --mirror", r.Proxies[0].Redis, p.Redis)
 			return
 		}
+	}
+}
+
+func (r *Report) checkRefused() {
+	var names []string
+	for _, p := range r.Proxies {
+		names = append(names, p.Refused...)
+	}
+	slices.Sort(names)
+	if len(names) > 0 {
+		r.object(Warning, "the mirror does not support %s, which a client has sent; a library that needs that, such as bottleneck, must move without the mirror",
+			strings.Join(slices.Compact(names), ", "))
 	}
 }
 

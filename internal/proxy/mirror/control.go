@@ -137,6 +137,7 @@ func (c *control) poll(ctx context.Context) error {
 		return nil
 	}
 	p.Unknown = c.m.scripts.unknown(p.Switch.Store())
+	p.Refused = c.m.stats.refusedNames()
 	p.Rows, p.Databases = c.m.stats.report(time.Now())
 	if err := b.Publish(ctx, p); err != nil {
 		return err

@@ -181,6 +181,9 @@ func (s *session) screen(batch []*command, piped bool) {
 		switch {
 		case slices.Contains(unsupported, c.name):
 			c.refuse("ERR limitd proxy --mirror does not support " + c.name + ", because it could not follow a switch")
+			if s.m.stats.refuse(c.name) { // bottleneck, for one, ignores the error
+				s.m.cfg.Log.Warn("the mirror has refused a command that it does not support", "command", c.name)
+			}
 		case inMulti && slices.Contains(ofLogin, c.name):
 			c.refuse("ERR limitd proxy --mirror does not support " + c.name + " inside MULTI")
 		case alone && c.bySHA() && s.m.scripts.askFor(s.first.store, c.sha):

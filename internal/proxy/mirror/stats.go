@@ -22,6 +22,7 @@ type stats struct {
 	mu        sync.Mutex
 	rows      map[string]*row
 	databases map[int]bool
+	refused   map[string]bool // names of unsupported commands
 	total     board.Counts
 	began     time.Time // of the present period
 }
@@ -32,7 +33,7 @@ type row struct {
 }
 
 func newStats() stats {
-	return stats{rows: map[string]*row{}, databases: map[int]bool{}, began: time.Now()}
+	return stats{rows: map[string]*row{}, databases: map[int]bool{}, refused: map[string]bool{}, began: time.Now()}
 }
 
 // add counts a call with the second store's reply, which is nil for a drop.
@@ -52,6 +53,21 @@ func (s *stats) add(to route, c *call, second *summary) {
 	for _, sum := range []*board.Counts{&s.total, &r.Total, &r.Recent, &r.present} {
 		sum.Add(counts)
 	}
+}
+
+// refuse notes an unsupported command, and reports whether it is the first of its name.
+func (s *stats) refuse(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first := !s.refused[name]
+	s.refused[name] = true
+	return first
+}
+
+func (s *stats) refusedNames() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.refused))
 }
 
 // compare returns the counts of one call, and keeps its error. to is the second store.

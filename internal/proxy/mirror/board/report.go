@@ -21,6 +21,7 @@ type Proxy struct {
 	Databases []int          `json:"databases"` // in which its clients have run commands
 	Unnamed   bool           `json:"unnamed"`   // Redis has refused it ClientName
 	Unknown   []string       `json:"unknown_scripts"`
+	Refused   []string       `json:"refused,omitempty"` // the unsupported commands that its clients have sent
 	Rows      map[string]Row `json:"commands,omitempty"`
 }
 
