@@ -26,11 +26,15 @@ import (
 
 // launchRedis starts a redis-server and returns its address.
 func launchRedis(t *testing.T, args ...string) string {
+	return launchServer(t, "redis-server", args...)
+}
+
+func launchServer(t *testing.T, program string, args ...string) string {
 	at := framework.Addr(framework.ReservePorts(t, 1)[0])
 	args = append([]string{"--bind", "127.0.0.1", "--port", framework.PortOf(at), "--save", "", "--dir", t.TempDir()}, args...)
-	framework.LaunchProgram(t, testenv.Program(t, "redis-server"), nil, t.TempDir(), "redis", args...)
+	framework.LaunchProgram(t, testenv.Program(t, program), nil, t.TempDir(), "redis", args...)
 	r := framework.Dial(t, at)
-	framework.Eventually(t, time.Minute, "redis-server", func() bool {
+	framework.Eventually(t, time.Minute, program, func() bool {
 		err := r.Ping(t.Context()).Err()
 		return err == nil || redis.HasErrorPrefix(err, "NOAUTH")
 	})

@@ -20,14 +20,22 @@ type mirrored struct {
 	proxy, redis, limitd string
 }
 
-func startMirrored(t *testing.T) mirrored {
+func startMirrored(t *testing.T, source string) mirrored {
 	node := framework.StartPatientCluster(t, 1).Leader()
 	framework.Eventually(t, time.Minute, "the feature level", func() bool { return node.Client.WritesEntry() == framework.ThisEntry })
-	m := mirrored{t, framework.ReserveAddr(t, 1), launchRedis(t), node.Addr}
+	m := mirrored{t, framework.ReserveAddr(t, 1), source, node.Addr}
 	framework.Launch(t, t.TempDir(), "proxy", "proxy", "--addr", m.limitd, "--mirror", "redis://"+m.redis, "--listen", m.proxy)
 	r := framework.Dial(t, m.proxy)
 	framework.Eventually(t, time.Minute, "the proxy", func() bool { return r.Ping(t.Context()).Err() == nil })
 	return m
+}
+
+func (m mirrored) awaitReport(text string) {
+	m.t.Helper()
+	framework.Eventually(m.t, time.Minute, "a report with "+text, func() bool {
+		report, _, _ := framework.RunCLI(m.t, "mirror", "status", "redis://"+m.redis, "--addr", m.limitd)
+		return strings.Contains(report, text)
+	})
 }
 
 // switchTo switches without --force, once the proxy's report covers all calls so far.
@@ -35,10 +43,7 @@ func (m mirrored) switchTo(store string, exact ...string) {
 	m.t.Helper()
 	marker := map[string]string{"limitd": "STRLEN", "redis": "SCARD"}[store] // no library sends these
 	framework.WantReply(m.t, framework.Dial(m.t, m.proxy), "0", marker, "marker")
-	framework.Eventually(m.t, time.Minute, "the proxy's report", func() bool {
-		report, _, _ := framework.RunCLI(m.t, "mirror", "status", "redis://"+m.redis, "--addr", m.limitd)
-		return strings.Contains(report, marker)
-	})
+	m.awaitReport(marker)
 	args := []string{"mirror", "switch", "redis://" + m.redis, store, "--addr", m.limitd}
 	for _, pattern := range exact {
 		args = append(args, "--exact", pattern)
@@ -50,8 +55,8 @@ func (m mirrored) switchTo(store string, exact ...string) {
 
 // Each library spends one unit of its three on Redis, one on limitd, and one on Redis again.
 func TestLibrariesUnderTheMirror(t *testing.T) {
-	forEachDriver(t, func(t *testing.T, start func(string) libraryDriver) {
-		m := startMirrored(t)
+	forEachDriver(t, func(t *testing.T, source string, start func(string) libraryDriver) {
+		m := startMirrored(t, source)
 		d := start(m.proxy)
 		names := slices.DeleteFunc(d.libraries(), func(name string) bool { return name == "bottleneck" })
 		hit := func(user, results string) {
@@ -77,15 +82,15 @@ func TestLibrariesUnderTheMirror(t *testing.T) {
 	})
 }
 
+// bottleneck ignores the error of SUBSCRIBE, so the report must give the reason.
 func TestLibrariesMirrorRefusesBottleneck(t *testing.T) {
-	d := startLineDriver(t, nodeWithLibraries(t), "node/libraries.mjs", framework.PortOf(startMirrored(t).proxy))
-	if got := d.ask("bottleneck", "hit", "ann"); !strings.Contains(got, "does not support SUBSCRIBE") {
-		t.Errorf("bottleneck got %q %s", got, d.log.String())
-	}
+	m := startMirrored(t, launchRedis(t))
+	startLineDriver(t, nodeWithLibraries(t), "node/libraries.mjs", framework.PortOf(m.proxy)).ask("bottleneck", "hit", "ann")
+	m.awaitReport("does not support SUBSCRIBE")
 }
 
 func TestLibrariesPyrateUnderTheMirror(t *testing.T) {
-	m := startMirrored(t)
+	m := startMirrored(t, launchRedis(t))
 	d := startLineDriver(t, testenv.Program(t, "python3-limits"), "python_pyrate.py", framework.PortOf(m.proxy))
 	put := func(want string) {
 		t.Helper()
@@ -103,7 +108,7 @@ func TestLibrariesPyrateUnderTheMirror(t *testing.T) {
 func TestLibrariesSpringCloudGatewayUnderTheMirror(t *testing.T) {
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer app.Close()
-	m := startMirrored(t)
+	m := startMirrored(t, launchRedis(t))
 	site := startSpring(t, javaProgram(t, "../jvm/gateway", "gateway.Gateway"), "app="+app.URL, "spring.data.redis.port="+framework.PortOf(m.proxy))
 	admit := func(n int) {
 		for range n {

@@ -14,12 +14,13 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-// forEachDriver runs a subtest for each driver, and gives it a function that starts the driver on a store.
-func forEachDriver(t *testing.T, test func(t *testing.T, start func(store string) libraryDriver)) {
+// forEachDriver runs a subtest for each driver, and gives it a Redis and a function that starts the driver on a store.
+func forEachDriver(t *testing.T, test func(t *testing.T, source string, start func(store string) libraryDriver)) {
 	goDriver := filepath.Join(t.TempDir(), "driver")
 	framework.MustRun(t, "go", "go", "build", "-o", goDriver)
 	for name, argv := range map[string][]string{
 		"node":    {nodeWithLibraries(t), "node/libraries.mjs"},
+		"glide":   {nodeWithLibraries(t), "node/glide.mjs"},
 		"limits2": {framework.NeedPython(t), "python_limits.py"},
 		"limits5": {testenv.Program(t, "python3-limits"), "python_limits.py"},
 		"flask":   {testenv.Program(t, "python3-limits"), "python_flask.py"},
@@ -28,17 +29,24 @@ func forEachDriver(t *testing.T, test func(t *testing.T, start func(store string
 		"java":    javaProgram(t, "../jvm/drivers", "Libraries"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			test(t, func(store string) libraryDriver { return startLineDriver(t, append(argv, framework.PortOf(store))...) })
+			server := "redis-server"
+			if name == "glide" { // its functions use the table server, which Redis lacks
+				server = "valkey-server"
+			}
+			test(t, launchServer(t, server), func(store string) libraryDriver { return startLineDriver(t, append(argv, framework.PortOf(store))...) })
 		})
 	}
 	t.Run("traefik", func(t *testing.T) {
-		test(t, func(store string) libraryDriver { return startTraefikDriver(t, store) })
+		test(t, launchRedis(t), func(store string) libraryDriver { return startTraefikDriver(t, store) })
 	})
 }
 
 // documentedPatterns returns a library's patterns from the manual, for keys that begin with "quota:".
 func documentedPatterns(t *testing.T, driverName string) (patterns []string) {
 	t.Helper()
+	if driverName == "glide" {
+		driverName = "rate-limiter-flexible"
+	}
 	_, table, _ := strings.Cut(framework.ReadText(t, "../../docs/migrate-reference.md"), "## Key patterns")
 	for words := strings.Split(driverName, ","); len(words) > 0; words = words[:len(words)-1] {
 		if _, row, found := strings.Cut(table, "\n| "+strings.Join(words, " ")+" | "); found {
@@ -77,8 +85,7 @@ func wantHits(t *testing.T, d libraryDriver, name, key, results string) {
 }
 
 func TestLibrariesKeyPatterns(t *testing.T) {
-	forEachDriver(t, func(t *testing.T, start func(string) libraryDriver) {
-		source := launchRedis(t)
+	forEachDriver(t, func(t *testing.T, source string, start func(string) libraryDriver) {
 		d, store := start(source), framework.Dial(t, source)
 		for _, name := range d.libraries() {
 			framework.WantReply(t, store, "OK", "FLUSHALL")

@@ -79,7 +79,7 @@ func TestSickLimitdReachesNoUser(t *testing.T) {
 			judge(t, "frozen", measure(instances...))
 			signal(syscall.SIGKILL)
 			judge(t, "dead", measure(instances...))
-			s.await(1, "reaches no leader", "mirror status URL")
+			s.await(1, "calls have reached only one store", "mirror status URL")
 		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 // exact are the quotas and lockouts of both applications.
 var exact = []string{"LIMITS*/month*", "LIMITS*/day*", "quota:*", "login:*"}
 
-const importAll = "import redis URL --replace --match LIMITS* --match minute:* --match quota:* --match login:*"
+const importAll = "import redis URL --replace --prune --match LIMITS* --match minute:* --match quota:* --match login:*"
 
 // The sequence of docs/migrate.md, under traffic and without --force.
 func TestMoveUnderTraffic(t *testing.T) {

@@ -5,6 +5,7 @@ package mirror
 import (
 	"context"
 	"crypto/tls"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -97,14 +98,25 @@ func startSite(t *testing.T, program string, nodes int) *site {
 		return leader.WritesEntry() == framework.ThisEntry && leader.Set(t.Context(), "store", "limitd", 0).Err() == nil
 	})
 	framework.WantReply(t, s.redis.client, "OK", "SET", "store", "redis")
+	s.addDocumentedUser()
 	return s
+}
+
+// addDocumentedUser creates the manual's user in Redis, with which the proxies and the commands log in.
+func (s *site) addDocumentedUser() {
+	line := regexp.MustCompile(`(?s)ACL SETUSER mirror .*?\n\n`).FindString(framework.ReadText(s.t, "../../docs/mirror.md"))
+	var args []any
+	for word := range strings.FieldsSeq(strings.Replace(line, "PASSWORD", password, 1)) {
+		args = append(args, word)
+	}
+	framework.WantReply(s.t, s.redis.client, "OK", args...)
 }
 
 // launch starts a command of limitd that connects to both stores. The word URL stands for Redis.
 func (s *site) launch(command string) *framework.Process {
 	args := append(strings.Fields(command), "--addr", s.nodes, "--source-cacert", s.redis.ca)
 	args[slices.Index(args, "URL")] = s.url
-	env := []string{redisimport.EnvPassword + "=" + password, "LIMITD_PASSWORD=" + password}
+	env := []string{redisimport.EnvUser + "=mirror", redisimport.EnvPassword + "=" + password, "LIMITD_PASSWORD=" + password}
 	return framework.LaunchProgram(s.t, framework.Binary, env, s.cluster.Dir, command, args...)
 }
 
