@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -29,11 +30,18 @@ var ErrClusterExists = errors.New("a cluster already exists")
 // Init starts a cluster whose voters are the nodes that Config.Discover leads to. Its state is that
 // of backup, or empty if that is nil. Init does not wait for a leader. An error that wraps
 // [ErrNotNow] says which nodes are missing.
-func (n *Node) Init(backup io.ReadSeeker) error { return n.InitWithout(nil, backup) }
+func (n *Node) Init(backup io.ReadSeeker) error { return n.InitWith(InitOptions{Backup: backup}) }
 
-// InitWithout is Init, but does not wait for the IP addresses in lost, at which the operator knows that no node runs.
-func (n *Node) InitWithout(lost []string, backup io.ReadSeeker) error {
-	ms := n.members
+// InitOptions are those of [Node.InitWith].
+type InitOptions struct {
+	Backup io.ReadSeeker
+	Lost   []string // IP addresses not to wait for, because the operator knows that no node runs there
+	Time   int64    // the present cluster time, which a new shard takes from its source; 0: by the wall clocks
+}
+
+// InitWith is Init with options.
+func (n *Node) InitWith(o InitOptions) error {
+	ms, backup, began := n.members, o.Backup, n.clock.Boot()
 	ctx, cancel := n.life.timeout(attemptTime)
 	defer cancel()
 	release, err := ms.lockChanges(ctx)
@@ -44,7 +52,7 @@ func (n *Node) InitWithout(lost []string, backup io.ReadSeeker) error {
 	if err := ms.checkFounder(); err != nil {
 		return err
 	}
-	nodes, err := ms.firstVoters(lost)
+	nodes, err := ms.firstVoters(o.Lost)
 	if err != nil {
 		return err
 	}
@@ -55,7 +63,11 @@ func (n *Node) InitWithout(lost []string, backup io.ReadSeeker) error {
 	}
 	var first raft.Configuration
 	for _, s := range nodes {
-		if err := ms.askConsent(s); err != nil {
+		at := o.Time
+		if at != 0 {
+			at += n.clock.Boot() - began
+		}
+		if err := ms.askConsent(s, at); err != nil {
 			return err
 		}
 		first.Servers = append(first.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.RaftID), Address: raft.ServerAddress(s.Peer)})
@@ -171,12 +183,16 @@ func (ms *membership) firstVoters(lost []string) ([]*peerStatus, error) {
 	return nodes, nil
 }
 
-// askConsent has a node accept this one as its founder.
-func (ms *membership) askConsent(s *peerStatus) error {
+// askConsent has a node accept this one as its founder, and the cluster time at unless that is 0.
+func (ms *membership) askConsent(s *peerStatus, at int64) error {
 	if s.RaftID == ms.replica.raftID {
-		return ms.consent(s.RaftID, s.RaftID)
+		return ms.consent(s.RaftID, s.RaftID, at)
 	}
-	reply, o := ms.peers.port.CallAnyone(s.Peer, peer.KindFound, []byte(ms.replica.raftID+" "+s.RaftID), inviteTimeout)
+	request := ms.replica.raftID + " " + s.RaftID
+	if at != 0 {
+		request += fmt.Sprint(" ", at)
+	}
+	reply, o := ms.peers.port.CallAnyone(s.Peer, peer.KindFound, []byte(request), inviteTimeout)
 	if o != fsm.Applied {
 		return notNow("%s does not answer at the address that it advertises, %s", datadir.NodeID(s.RaftID), s.Peer)
 	}
@@ -189,9 +205,11 @@ func (ms *membership) askConsent(s *peerStatus) error {
 
 // answerFound handles peer.KindFound.
 func (ms *membership) answerFound(payload []byte, _ time.Duration, reply func([]byte)) {
-	founder, receiver, _ := strings.Cut(string(payload), " ")
+	founder, rest, _ := strings.Cut(string(payload), " ")
+	receiver, digits, _ := strings.Cut(rest, " ")
+	at, _ := strconv.ParseInt(digits, 10, 64)
 	ms.life.background.Go(func() {
-		if err := ms.consent(founder, receiver); err != nil {
+		if err := ms.consent(founder, receiver, at); err != nil {
 			reply([]byte(err.Error()))
 			return
 		}
@@ -199,7 +217,7 @@ func (ms *membership) answerFound(payload []byte, _ time.Duration, reply func([]
 	})
 }
 
-func (ms *membership) consent(founder, receiver string) error {
+func (ms *membership) consent(founder, receiver string, at int64) error {
 	if receiver != ms.replica.raftID {
 		return fmt.Errorf("%s answers at the address of %s: check --advertise", ms.replica.raftID, receiver)
 	}
@@ -210,6 +228,9 @@ func (ms *membership) consent(founder, receiver string) error {
 	}
 	if ms.sawCluster() {
 		return errSawCluster(ms.cfg.ID)
+	}
+	if at != 0 { // any voter may win the first election, and goes on from its sample
+		ms.receipts.note(at, 0)
 	}
 	accepted, err := datadir.AcceptFounder(ms.cfg.DataDir, founder)
 	if err == nil && accepted != founder {

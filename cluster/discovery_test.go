@@ -133,7 +133,7 @@ func TestInit(t *testing.T) {
 	runVirtual(t, "has one founder, even after a restart", func(t *testing.T) {
 		f := newFleet(t, 3)
 		asked := f.nodes[0]
-		if err := asked.members.consent(f.nodes[2].replica.raftID, asked.replica.raftID); err != nil {
+		if err := asked.members.consent(f.nodes[2].replica.raftID, asked.replica.raftID, 0); err != nil {
 			t.Fatal(err)
 		}
 		f.restart(asked)

@@ -32,6 +32,7 @@ type membership struct {
 	lease        *readLease
 	transfers    *transfers
 	proposer     *proposer
+	receipts     *receipts
 	startRaft    func(first *raft.Configuration) error
 	rejoinIfAway func() bool
 	ownStatus    func() peerStatus

@@ -136,7 +136,7 @@ func newNode(cfg Config) *Node {
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
 		replica: n.replica, peers: n.peers, lead: n.lead, formats: n.formats, lease: n.lease,
 		proposer: n.proposer, transfers: n.transfers, startRaft: n.startRaft, ownStatus: n.ownStatus, rejoinIfAway: n.rejoinIfAway,
-		changing: make(chan struct{}, 1),
+		changing: make(chan struct{}, 1), receipts: &n.time.receipts,
 	}
 	n.history = &history{
 		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,

@@ -228,10 +228,10 @@ func TestInitSkipsOnlyTheAddressesThatAreNamedLost(t *testing.T) {
 				return append(addrs, dead...), err
 			}
 		})
-		if err := founder.InitWithout(dead[:1], nil); err == nil || !strings.Contains(err.Error(), dead[1]) {
+		if err := founder.InitWith(InitOptions{Lost: dead[:1]}); err == nil || !strings.Contains(err.Error(), dead[1]) {
 			t.Fatalf("with one dead address unnamed: %v", err)
 		}
-		if err := founder.InitWithout(dead, nil); err != nil {
+		if err := founder.InitWith(InitOptions{Lost: dead}); err != nil {
 			t.Fatal(err)
 		}
 		put(t, f.leader(), "k")

@@ -65,6 +65,9 @@ const VersionFunctions = 8
 // VersionMirror is the feature level of the mirror's switch.
 const VersionMirror = VersionFunctions
 
+// VersionShards is the feature level of the shard map.
+const VersionShards = VersionFunctions
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

@@ -14,6 +14,7 @@ type Chunk struct {
 	Calls    []Call
 	Receipts *Receipts // collects those of early answers, if it is set; Reset clears the field
 	Attempt  *Attempt  // set if the client numbers its batches; Reset clears the field
+	Routed   bool      // its client follows redirects to other shards; Reset clears the field
 
 	parts  []Part  // memory of the calls' Parts
 	bodies []*Body // to return to the pool
@@ -28,6 +29,7 @@ const partsKept = 256
 // Reset empties the chunk and keeps its memory.
 func (c *Chunk) Reset() {
 	c.Calls, c.Receipts, c.Attempt = c.Calls[:0], nil, nil
+	c.Routed = false
 	for _, b := range c.bodies {
 		call.Release(b)
 	}

@@ -124,7 +124,7 @@ func (l *Limiter) answer(c *Chunk) {
 	n := 0
 	if l.cfg.Loading != nil && l.cfg.Loading() {
 		call.FailAll(c.Calls, Loading)
-	} else {
+	} else if l.enterShard(c) {
 		n = l.answerLocally(c)
 		if n < len(c.Calls) {
 			l.submitSupported(c, c.Calls[n:])

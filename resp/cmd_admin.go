@@ -24,7 +24,8 @@ func clusterCommands() []*command {
 				{name: "rl.cluster|status", arity: 2, run: clusterStatus, settles: true, flags: "admin stale", summary: "Returns this node's view of the cluster as name-value pairs."},
 				{name: "rl.cluster|init", since: "0.6.0", arity: -2, run: clusterInit, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin",
 					summary: "Starts a cluster of the discovered nodes. Returns 1, or 0 if a cluster exists.",
-					args:    []argument{{name: "backup", kind: "pure-token", token: "BACKUP", optional: true}, {name: "addresses", kind: "string", token: "LOST", optional: true}}},
+					args: []argument{{name: "backup", kind: "pure-token", token: "BACKUP", optional: true}, {name: "time_ns", kind: "integer", token: "TIME", optional: true},
+						{name: "addresses", kind: "string", token: "LOST", optional: true}}},
 				{name: "rl.cluster|recover", since: "0.7.0", arity: -2, run: clusterRecover, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin",
 					summary: "Returns the plan for recovering from a lost quorum. With LOST, also begins that recovery.",
 					args:    []argument{{name: "ids", kind: "string", token: "LOST", optional: true}}},
@@ -47,6 +48,7 @@ func clusterCommands() []*command {
 					args:    []argument{{name: "offset_ms", kind: "integer", optional: true}}},
 			}},
 		mirrorCommand(),
+		shardCommand(),
 		{name: "rl.hash", arity: 1, run: rlHash, settles: true, flags: "admin stale",
 			summary: "Returns [index, hash] pairs of the chain hash over applied entries; the newest applied index comes last."},
 		{name: "rl.snapshot", arity: -2, summary: "Commands about snapshots.", subs: []*command{

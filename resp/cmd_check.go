@@ -66,7 +66,7 @@ func blocking(run func(c *client, dst []byte, args [][]byte) ([]byte, error), cm
 		case triggersResend(failed.Status) && !c.batch.resendable():
 			return redcon.AppendError(dst, withoutResend(failed.Text))
 		}
-		return redcon.AppendError(dst, failed.Text)
+		return redcon.AppendError(dst, c.front.redirect(failed.Text))
 	}
 	return cmd
 }

@@ -42,7 +42,7 @@ func (t *table) rendered(p proto) *rendered {
 }
 
 // toldIn returns a command as COMMAND describes it in a mode. Cluster clients refuse to send a command
-// that they do not know unless it has a key. Every slot has the same master, so any argument will do.
+// that they do not know unless it has a key. Such a command is never redirected, so any argument will do.
 func (cmd *command) toldIn(mode Mode) *command {
 	keyless := cmd.lastKey == 0 && cmd.keysOf == nil
 	if mode != Cluster || !strings.HasPrefix(cmd.name, "rl.") || !keyless || cmd.arity == 1 {

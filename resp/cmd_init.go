@@ -19,18 +19,22 @@ func snapshotWrite(c *client, dst []byte, args [][]byte) []byte {
 	return redcon.AppendOK(dst)
 }
 
-// clusterInit is RL.CLUSTER INIT [BACKUP] [LOST addresses]. BACKUP is explicit, so that a client whose
+// clusterInit is RL.CLUSTER INIT [BACKUP | TIME ns] [LOST addresses]. BACKUP is explicit, so that a client whose
 // connection was replaced after the upload does not get an empty cluster.
 func clusterInit(c *client, dst []byte, args [][]byte) []byte {
 	args, lost := cutLost(args)
 	var from *service.Upload
+	var at int64
 	if len(args) == 3 && wire.Is(args[2], "backup") {
 		from = &c.upload
-	} else if len(args) > 2 {
+	} else if len(args) == 4 && wire.Is(args[2], "time") {
+		at, _ = wire.ParseInt(args[3])
+	}
+	if len(args) > 2 && from == nil && at <= 0 {
 		return redcon.AppendError(dst, errSyntax)
 	}
 	c.turn.end() // other pipelines must not wait for the peers and the disk
-	err := c.srv.svc.Init(c.user(), lost, from)
+	err := c.srv.svc.Init(c.user(), lost, from, at)
 	if errors.Is(err, ErrNotNow) {
 		return redcon.AppendError(dst, "TRYAGAIN "+err.Error())
 	}

@@ -66,7 +66,11 @@ func differentialCases(both []*command) [][]byte {
 	for _, cmd := range both {
 		if cmd.subs != nil {
 			l.add(commandBytes(cmd.upper, "nosuch"))
-			l.add(commandBytes(cmd.upper, g.binary()))
+			from := g
+			if cmd.since >= "0.7.0" { // the table of differences names cases that g draws below
+				from = &grammar{rand.New(rand.NewPCG(5, 6))}
+			}
+			l.add(commandBytes(cmd.upper, from.binary()))
 			l.add(commandBytes(cmd.upper, "HELP"))
 		}
 	}

@@ -152,6 +152,7 @@ func (c *client) settleWithin(wait time.Duration) bool {
 func (c *client) submit(wait time.Duration) error {
 	c.turn.end()
 	c.s.chunk.Receipts = &c.receipts
+	c.s.chunk.Routed = c.front != nil
 	if c.proxied.running {
 		c.numberCalls()
 	}
@@ -212,6 +213,8 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 			continue
 		case call.Status != limiter.OK || r.refused != nil:
 			out = r.appendFailure(out, call, inner)
+		case p.form == typed && call.Body.Reply.Type == limiter.ReplyError: // a script without declared keys may be at the wrong shard
+			out = redcon.AppendError(out, c.front.redirect(call.Body.Reply.Text))
 		case p.form == typed:
 			out = c.p().appendTyped(out, &call.Body.Reply)
 		case p.form == published:
@@ -249,7 +252,7 @@ func (r *renderer) appendFailure(out []byte, call *limiter.Call, skipped []pendi
 	if triggersResend(call.Status) && !r.resendable {
 		return redcon.AppendError(out, withoutResend(call.ErrorText()))
 	}
-	return redcon.AppendError(out, call.ErrorText())
+	return redcon.AppendError(out, r.c.front.redirect(call.ErrorText()))
 }
 
 // appendTyped renders the reply of a generic command.

@@ -35,8 +35,9 @@ const (
 
 // proxyLink is the state of a link, which is a connection that the sessions of a proxy share.
 type proxyLink struct {
-	proxy *proxyRecord
-	run   partsRun
+	proxy   *proxyRecord
+	run     partsRun
+	sentMap string // the last record of the shard map that it has carried
 
 	mu      sync.Mutex
 	guesses *rate.Limiter
@@ -67,21 +68,27 @@ func probe(c *client, dst []byte, args [][]byte) []byte {
 	return c.srv.proxyStatus().Append(dst)
 }
 
-// linkCommand is RL.LINK version proxy roster. A proxy with a later version gets the reply of this one.
+// linkCommand is RL.LINK version proxy roster front. A proxy with a later version gets the reply of this one.
 func linkCommand(c *client, dst []byte, args [][]byte) []byte {
 	if c.proxied.running || c.guest.Load() != nil {
 		return refuseNested(c, dst, args)
 	}
 	version, _ := wire.ParseInt(args[1])
-	if version < link.Version || len(args[2]) != 16 {
-		return redcon.AppendError(dst, "ERR RL.LINK takes a version from 2, a proxy's ID of 16 bytes, and a roster")
+	listens := parseFront(string(args[4]))
+	if version < link.Version || len(args[2]) != 16 || (listens == nil && len(args[4]) > 0) {
+		return redcon.AppendError(dst, "ERR RL.LINK takes a version from 2, a proxy's ID of 16 bytes, a roster, and its address or nothing")
 	}
 	id, roster := [16]byte(args[2]), link.Roster(args[3])
 	if c.link.Load() == nil {
 		c.link.Store(&proxyLink{proxy: c.srv.proxies.connect(id), guesses: rate.NewLimiter(1, quickGuesses), tried: map[uint64]bool{}})
 		c.detach()
+		c.front = listens
+		if listens != nil {
+			c.mode = Cluster
+		}
 	}
-	proxy := c.link.Load().proxy
+	l := c.link.Load()
+	proxy := l.proxy
 	if proxy.id != id {
 		return redcon.AppendError(dst, "ERR this connection belongs to another proxy")
 	}
@@ -90,7 +97,12 @@ func linkCommand(c *client, dst []byte, args [][]byte) []byte {
 			return roster.Has(g.id.Seat()) || c.stats.began-time.Duration(g.shown.used.Load()) < rosterGrace
 		})
 	}
-	return c.srv.proxyStatus().AppendLinked(dst, proxy.killedIDs())
+	newMap := ""
+	if v := c.srv.svc.Shard(); v != nil && v.Record != l.sentMap {
+		newMap = v.Record
+		l.sentMap = v.Record
+	}
+	return c.srv.proxyStatus().AppendLinked(dst, newMap, proxy.killedIDs())
 }
 
 // unlink ends the link, if the connection is one.

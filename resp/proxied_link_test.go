@@ -15,7 +15,7 @@ import (
 func linkTo(srv *Server) *session {
 	s := &session{}
 	s.use(srv)
-	s.feed(link.AppendLink(nil, [16]byte{1}, nil))
+	s.feed(link.AppendLink(nil, link.Proxy{ID: [16]byte{1}}, nil))
 	return s
 }
 
@@ -108,7 +108,7 @@ func TestGuestsAreBoundedAndForgotten(t *testing.T) {
 				t.Errorf("%s: %d guests, want %d", when, got, guests)
 			}
 		}
-		emptyRoster := link.AppendLink(nil, [16]byte{1}, link.NewRoster(0))
+		emptyRoster := link.AppendLink(nil, link.Proxy{ID: [16]byte{1}}, link.NewRoster(0))
 		s.runPart(t, link.Part{}, "PING")
 		want(0, 0, "without a login")
 		s.runPart(t, appPart, "PING")

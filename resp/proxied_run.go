@@ -87,7 +87,7 @@ func (r *partsRun) work(conn *client, l *proxyLink) {
 		}
 
 		c := spareClients.Get().(*client)
-		*c = client{srv: conn.srv, s: conn.srv.partPool.get(), mode: conn.mode, addr: conn.addr, laddr: conn.laddr, ip: conn.ip}
+		*c = client{srv: conn.srv, s: conn.srv.partPool.get(), mode: conn.mode, front: conn.front, addr: conn.addr, laddr: conn.laddr, ip: conn.ip}
 		c.proto.Store(2)
 		c.stats.began = conn.stats.began
 		if r.parts[i].Mode == link.MayWait {

@@ -33,6 +33,7 @@ type client struct {
 	s   *scratch  // present while a chunk is worked on
 
 	mode        Mode
+	front       *front // nil unless it is behind limitd proxy --cluster
 	id          int64
 	addr, laddr string
 	ip          netip.Addr // of the client; not valid: not an address

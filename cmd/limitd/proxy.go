@@ -23,6 +23,7 @@ import (
 	"limitd/internal/config"
 	"limitd/internal/proxy"
 	"limitd/internal/proxy/lambda"
+	"limitd/internal/proxy/ports"
 )
 
 type proxyFlags struct {
@@ -32,6 +33,7 @@ type proxyFlags struct {
 	maxRequest, maxBuffers string
 	logFormat              string
 	insecure, extension    bool
+	cluster                bool
 	mirror                 string
 	sourceFiles            redisimport.TLSFiles
 }
@@ -69,6 +71,7 @@ stand for several nodes.`,
 	flags.StringVar(&f.maxBuffers, "max-buffers", "256MiB", "`SIZE` of the large commands and replies of all connections together")
 	flags.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log: text or json")
 	flags.BoolVar(&f.extension, "lambda-extension", false, "run as an extension of AWS Lambda, and stop with its environment")
+	flags.BoolVar(&f.cluster, "cluster", false, "serve Redis Cluster clients, with a port for each shard from that of --listen upwards")
 	flags.StringVar(&f.mirror, "mirror", "", "`URL` of a Redis that answers until limitd mirror switch, while limitd gets the same commands")
 	sourceFlags(cmd, &f.sourceFiles)
 	f.tlsFlags(cmd)
@@ -112,11 +115,18 @@ func (f *proxyFlags) assemble(cmd *cobra.Command) (*proxyParts, error) {
 	if cmd.Flags().Changed("mirror") { // an empty variable must not let limitd answer
 		return f.mirroringProxy(cmd.Context())
 	}
+	if f.cluster {
+		ps, err := ports.New(f.cfg, f.listen)
+		if err != nil {
+			return nil, err
+		}
+		return &proxyParts{ps.Serve, ps.Reload, ps.Handler()}, nil
+	}
 	p, err := proxy.New(f.cfg)
 	if err != nil {
 		return nil, err
 	}
-	return &proxyParts{p.Serve, p.Reload, p.Handler(p.Ready)}, nil
+	return &proxyParts{p.Serve, p.Reload, proxy.Handler(proxy.NewRegistry(p.Metrics()), p.Ready)}, nil
 }
 
 func (f *proxyFlags) run(cmd *cobra.Command) error {

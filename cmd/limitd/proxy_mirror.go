@@ -24,6 +24,8 @@ func (f *proxyFlags) mirroringProxy(ctx context.Context) (*proxyParts, error) {
 		return nil, fmt.Errorf("--mirror: %w", err)
 	case source.Addr() == f.listen:
 		return nil, errors.New("--mirror is the proxy's own address: give that of Redis")
+	case f.cluster:
+		return nil, errors.New("--mirror does not work with --cluster")
 	case f.extension:
 		return nil, errors.New("--mirror does not work with --lambda-extension, because Lambda would freeze its queue: run the proxy as a service during the move")
 	}
@@ -52,5 +54,5 @@ func (f *proxyFlags) mirroringProxy(ctx context.Context) (*proxyParts, error) {
 		behind.Wait()
 	}
 	ready := func() bool { return m.Answering() == switches.Redis || p.Ready() }
-	return &proxyParts{serve, p.Reload, p.Handler(ready, m.Metrics()...)}, nil
+	return &proxyParts{serve, p.Reload, proxy.Handler(proxy.NewRegistry(append(m.Metrics(), p.Metrics())...), ready)}, nil
 }

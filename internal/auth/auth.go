@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -205,3 +206,13 @@ func (s *Store) match(name string, password []byte) *User {
 
 // FailedLogins counts the wrong credentials since the start.
 func (s *Store) FailedLogins() uint64 { return s.failed.Load() }
+
+// Digest is equal for two stores whose users have the same names, first passwords and permissions.
+func (s *Store) Digest() string {
+	users, sum := *s.users.Load(), sha256.New()
+	for _, name := range slices.Sorted(maps.Keys(users)) {
+		u := users[name]
+		fmt.Fprintf(sum, "%q %x %d %q\n", name, u.Password, u.May, u.Keys)
+	}
+	return fmt.Sprintf("%.8x", sum.Sum(nil))
+}

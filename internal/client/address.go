@@ -123,7 +123,7 @@ var userInfo = regexp.MustCompile(`://.*@`)
 // Redact hides the credentials of URLs in a text.
 func Redact(text string) string { return userInfo.ReplaceAllString(text, "://***@") }
 
-// At returns a client for another node, with the credentials and scheme of c's first address.
+// At returns a client for other nodes, separated by commas, with the credentials and scheme of c's first address.
 func (c Client) At(host string) Client {
 	c.host = host
 	c.name = ""
@@ -138,9 +138,13 @@ func (c Client) endpoints() ([]endpoint, error) {
 		return nil, err
 	}
 	if c.host != "" {
-		all = all[:1]
-		all[0].host = c.host
-		all[0].name = c.name
+		first := all[0]
+		first.name = c.name
+		all = nil
+		for host := range strings.SplitSeq(c.host, ",") {
+			first.host = host
+			all = append(all, first)
+		}
 	}
 	given, err := passwordOrFile(c.Password, c.PasswordFile)
 	for i := 0; i < len(all) && err == nil; i++ {

@@ -53,8 +53,11 @@ func (v visitor) visit(ctx context.Context, e endpoint, use func(*session) error
 	if err != nil {
 		return err
 	}
-	defer s.close()
-	return use(s)
+	err = use(s)
+	if !s.kept {
+		s.close()
+	}
+	return err
 }
 
 // firstThatAccepts is for the default addresses, which belong to different clusters.

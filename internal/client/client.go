@@ -78,6 +78,7 @@ type session struct {
 	conn  net.Conn
 	redis *redis.Client
 
+	kept     bool // a Conn closes it
 	loggedIn bool
 	loginErr error // the library closes the connection after it, so later calls repeat it
 }

@@ -99,7 +99,7 @@ func TestWithoutANodeTheProxyAnswersUntilOneReturns(t *testing.T) {
 		"/healthz": "ok", "/readyz": "no node", "/metrics": `limitd_proxy_failed_commands_total{charged="perhaps"} 2`,
 	} {
 		w := httptest.NewRecorder()
-		r.proxy.Handler(r.proxy.Ready).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+		Handler(NewRegistry(r.proxy.Metrics()), r.proxy.Ready).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
 		if !strings.Contains(w.Body.String(), want) || (w.Code == http.StatusOK) == (path == "/readyz") {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)
 		}

@@ -27,10 +27,16 @@ func (p *Proxy) Ready() bool {
 	return slices.ContainsFunc(p.nodes.view().forNewSessions().led, func(n peer) bool { return !n.refuses })
 }
 
+// NewRegistry returns a registry with the metrics of the process, and further ones.
+func NewRegistry(more ...prometheus.Collector) *prometheus.Registry {
+	r := prometheus.NewRegistry()
+	r.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	r.MustRegister(more...)
+	return r
+}
+
 // Handler serves /healthz, /readyz and /metrics.
-func (p *Proxy) Handler(ready func() bool, more ...prometheus.Collector) http.Handler {
-	registry := p.registry()
-	registry.MustRegister(more...)
+func Handler(registry *prometheus.Registry, ready func() bool) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
@@ -44,9 +50,9 @@ func (p *Proxy) Handler(ready func() bool, more ...prometheus.Collector) http.Ha
 	return mux
 }
 
-func (p *Proxy) registry() *prometheus.Registry {
+// Metrics returns the metrics of this proxy.
+func (p *Proxy) Metrics() prometheus.Collector {
 	r := prometheus.NewRegistry()
-	r.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	gauge := func(name, help string, value func() int) {
 		opts := prometheus.GaugeOpts{Name: "limitd_proxy_" + name, Help: help}
 		r.MustRegister(prometheus.NewGaugeFunc(opts, func() float64 { return float64(value()) }))

@@ -66,7 +66,7 @@ func (n *node) giveUp() {
 type nodes struct {
 	cfg       *Config
 	ctx       context.Context // of run
-	proxyID   [16]byte
+	self      link.Proxy
 	seats     *seats
 	targets   []client.Target
 	loaded    time.Time // when targets were last read
@@ -100,7 +100,8 @@ func newNodes(cfg *Config, targets []client.Target, seats *seats) *nodes {
 		cfg: cfg, targets: targets, seats: seats, redialEvery: redialEvery,
 		addresses: map[string]*address{}, byKey: map[string]*node{}, reloadNow: make(chan struct{}, 1),
 	}
-	rand.Read(ns.proxyID[:])
+	rand.Read(ns.self.ID[:])
+	ns.self.Front = cfg.Front
 	ns.names = resolve.Resolver{Lookup: cfg.Lookup, Log: cfg.Log}
 	first := &view{outage: time.Now(), err: errNotProbed, outdated: make(chan struct{})}
 	first.nodeUp, ns.announceNode = context.WithCancel(context.Background())
@@ -151,7 +152,7 @@ func (ns *nodes) add(a *address, up *upstream) *node {
 func (ns *nodes) dialNode(ctx context.Context, n *node) (*upstream, error) {
 	for range maxDetours {
 		a := n.via.Load()
-		up, err := dial(ctx, a, ns.proxyID)
+		up, err := dial(ctx, a, ns.self)
 		if err != nil || nodeKey(a, up) == n.key {
 			return up, err
 		}
@@ -194,6 +195,8 @@ func (ns *nodes) note(n *node, sent time.Time, status link.Status, err error) {
 		status, err = n.status, osutil.Cause(err)
 	} else if ns.isDeposed(status, sent) {
 		err = errDeposed
+	} else if ns.cfg.Admit != nil && (ns.history.serves(status.History) || !ns.history.served.Known()) {
+		err = ns.cfg.Admit(status)
 	}
 	healthChanged := fmt.Sprint(err) != fmt.Sprint(n.err)
 	if healthChanged && err != nil {

@@ -33,7 +33,7 @@ func (ns *nodes) watch(ctx context.Context, n *node, up *upstream) {
 			if sent.Sub(rostered) >= rosterEvery {
 				roster, rostered = ns.seats.roster(n), sent
 			}
-			status, killed, err = up.probe(ns.proxyID, roster, ns.cfg.silence)
+			status, killed, err = up.probe(ns.self, roster, ns.cfg.silence)
 		}
 		if ctx.Err() == nil {
 			ns.note(n, sent, status, err)
@@ -51,7 +51,7 @@ func (ns *nodes) watch(ctx context.Context, n *node, up *upstream) {
 }
 
 // probe asks for the node's status. The connection can be probed again after errSilent.
-func (u *upstream) probe(proxyID [16]byte, roster link.Roster, silence time.Duration) (link.Status, []link.SessionID, error) {
+func (u *upstream) probe(self link.Proxy, roster link.Roster, silence time.Duration) (link.Status, []link.SessionID, error) {
 	if u.unanswered { // that answer is out of date
 		if _, _, err := u.awaitStatus(silence); err != nil {
 			return link.Status{}, nil, err
@@ -59,7 +59,7 @@ func (u *upstream) probe(proxyID [16]byte, roster link.Roster, silence time.Dura
 	}
 	request := []byte(link.Probe)
 	if u.greeting.Linked() {
-		request = link.AppendLink(nil, proxyID, roster)
+		request = link.AppendLink(nil, self, roster)
 	}
 	u.send(request, time.Now().Add(dialTimeout))
 	return u.awaitStatus(silence)

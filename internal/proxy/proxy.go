@@ -57,6 +57,7 @@ import (
 	"limitd/internal/base/buffers"
 	"limitd/internal/base/socket"
 	"limitd/internal/client"
+	"limitd/internal/proxy/link"
 )
 
 // Config configures a proxy.
@@ -72,6 +73,10 @@ type Config struct {
 	MaxRequestBytes int   // of one command
 	MaxBuffers      int64 // bytes of large commands, large replies and unread replies of all sessions
 	Log             *slog.Logger
+
+	// Package ports sets these two.
+	Front string                  // see link.Proxy
+	Admit func(link.Status) error // returns why a node of the served history may not be used
 
 	silence time.Duration // tests lengthen it, so that a busy machine gives no node up
 }

@@ -27,7 +27,7 @@ type upstream struct {
 }
 
 // dial connects to whichever node is at an address, and agrees on the version of the protocol.
-func dial(ctx context.Context, a *address, proxyID [16]byte) (*upstream, error) {
+func dial(ctx context.Context, a *address, self link.Proxy) (*upstream, error) {
 	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", a.addr)
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func dial(ctx context.Context, a *address, proxyID [16]byte) (*upstream, error) 
 	}
 	u.in = link.NewReader(u.conn)
 	u.conn.SetDeadline(time.Now().Add(dialTimeout))
-	err = u.greet(link.AppendLink(nil, proxyID, nil))
+	err = u.greet(link.AppendLink(nil, self, nil))
 	if err == nil && u.greeting.Older {
 		err = u.greet([]byte(link.Probe))
 	}

@@ -113,11 +113,11 @@ func (a nodeAdmin) Change(c admin.Change) error {
 
 func (a nodeAdmin) CreateUpload() (*os.File, error) { return a.node.CreateUpload() }
 
-func (a nodeAdmin) Init(lost []string, backup io.ReadSeeker) error {
+func (a nodeAdmin) Init(lost []string, backup io.ReadSeeker, at int64) error {
 	if a.loading() {
 		return notNow{errors.New("the node is starting")}
 	}
-	err := a.node.InitWithout(lost, backup)
+	err := a.node.InitWith(cluster.InitOptions{Lost: lost, Backup: backup, Time: at})
 	switch {
 	case errors.Is(err, cluster.ErrClusterExists):
 		return admin.ErrClusterExists

@@ -93,6 +93,10 @@ func (s *Service) auditCommand(u *auth.User, c *limiter.Call, err error) {
 		s.Audit(u, "snapshot confirm", err, "time_ns", q.Time)
 	case *request.SetSwitch:
 		s.Audit(u, "mirror switch", err, "redis", q.ID, "answering", q.Store)
+	case *request.SetShard:
+		s.Audit(u, "shard map", err, "map", string(q.Map))
+	case *request.DisableShard:
+		s.Audit(u, "shard disable", onCaller)
 	case *request.Override:
 		s.Audit(u, "policy override", onCaller, append(s.auditedCaller(q.Caller), auditedLimits(q.Limits, q.TTL)...)...)
 	case *request.Reset:

@@ -81,6 +81,8 @@ func (s *Service) authorizeCommand(u *auth.User, args [][]byte) error {
 			return authorizePolicies(u, auth.MayPolicy, users...)
 		}
 		return authorizeDocument(u, auth.MayPolicy)
+	case *request.GetShard:
+		return u.Authorize(auth.MayRead | auth.MayAdmin)
 	case *request.GetCalendar:
 		return u.Authorize(auth.MayAdmin)
 	}

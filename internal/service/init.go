@@ -58,8 +58,8 @@ func (s *Service) AppendUpload(u *auth.User, up *Upload, part []byte) (err error
 	return err
 }
 
-// Init starts a cluster from an upload, or an empty one if from is nil.
-func (s *Service) Init(u *auth.User, lost []string, from *Upload) (err error) {
+// Init starts a cluster from an upload, or an empty one if from is nil. at is its cluster time, or 0 for the usual one.
+func (s *Service) Init(u *auth.User, lost []string, from *Upload, at int64) (err error) {
 	defer func() {
 		if !errors.Is(err, admin.ErrNotNow) { // the command polls while nodes are missing
 			s.Audit(u, "cluster init", err, "from_backup", from != nil)
@@ -76,7 +76,7 @@ func (s *Service) Init(u *auth.User, lost []string, from *Upload) (err error) {
 		}
 		backup = from.file
 	}
-	return node.Init(lost, backup)
+	return node.Init(lost, backup, at)
 }
 
 // Recover begins the recovery of a cluster that has lost these voters. If lost is nil, it only returns the plan.

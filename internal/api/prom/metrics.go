@@ -117,6 +117,13 @@ func (c collector) cluster(s scrape) {
 		return
 	}
 	s.gauge("cluster_info", "Always 1.", 1, "cluster_id", st.ClusterID)
+	if shard := c.Service.Shard(); shard != nil {
+		unserved := 0.0
+		if !shard.Serves() || shard.Leaving(shard.Self) {
+			unserved = 1
+		}
+		s.gauge("shard_blocked", "1 while the shard waits for limitd shard split or limitd shard repair.", unserved)
+	}
 	if st.WritesEntry < fsm.VersionBatches {
 		return // no backup can be confirmed, so none is missing
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"limitd/internal/base/shards"
 	"limitd/internal/wire"
 )
 
@@ -31,7 +32,8 @@ const maxField = 1 << 30
 // connection cannot be used any more.
 type Reader struct {
 	*bufio.Reader
-	err error // the first of the present reply; later fields read as zero
+	err    error // the first of the present reply; later fields read as zero
+	shards *shards.State
 }
 
 // NewReader returns a reader whose buffer holds the reply to most groups.
@@ -104,7 +106,7 @@ func (r *Reader) Reply(reply *Reply, room func(bytes int) bool) error {
 // Status reads the reply to RL.LINK or RL.PROBE.
 func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 	r.err = nil
-	fields := r.number('*', 3, 10)
+	fields := r.number('*', 3, 11)
 	s.Role = Role(r.number(':', 0, int64(Leader)))
 	s.Term = uint64(r.number(':', 0, 1<<62))
 	s.Numbered = r.number(':', 0, 1) == 1
@@ -119,6 +121,10 @@ func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 	for _, text := range [...]*string{&s.History.Cluster, &s.Source, &s.Node, &s.Process, &s.Switches} {
 		*text = string(r.bulk(nil, room))
 	}
+	if newMap := r.bulk(nil, room); r.err == nil && len(newMap) > 0 {
+		r.shards, r.err = shards.Decode(newMap)
+	}
+	s.Shards = r.shards
 	for ids := (Fields{Rest: r.bulk(nil, room)}); len(ids.Rest) > 0; {
 		killed = append(killed, SessionID(ids.Number(1<<64-1)))
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/base/shards"
 	"limitd/internal/wire"
 )
 
@@ -15,11 +16,18 @@ const Probe = "*1\r\n$8\r\nRL.PROBE\r\n"
 // Version is the newest version of the protocol.
 const Version = 2
 
-// AppendLink encodes RL.LINK version proxy roster. The roster may be nil.
-func AppendLink(dst []byte, proxy [16]byte, roster Roster) []byte {
-	dst = append(dst, "*4\r\n$7\r\nRL.LINK\r\n"...)
+// Proxy is what a proxy tells a node of itself.
+type Proxy struct {
+	ID    [16]byte
+	Front string // with --cluster, the host:port on which it listens for shard 0
+}
+
+// AppendLink encodes RL.LINK version proxy roster front. The roster may be nil.
+func AppendLink(dst []byte, proxy Proxy, roster Roster) []byte {
+	dst = append(dst, "*5\r\n$7\r\nRL.LINK\r\n"...)
 	dst = redcon.AppendBulkInt(dst, Version)
-	return redcon.AppendBulk(redcon.AppendBulk(dst, proxy[:]), roster)
+	dst = redcon.AppendBulk(redcon.AppendBulk(dst, proxy.ID[:]), roster)
+	return redcon.AppendBulkString(dst, proxy.Front)
 }
 
 // SessionID names a session within its proxy. Later sessions have higher IDs.
@@ -80,7 +88,8 @@ type Status struct {
 	History History
 	Source  string // the cluster from whose backup this one was restored, or ""
 
-	Switches string // the record of the mirror's switches, or ""
+	Switches string        // the record of the mirror's switches, or ""
+	Shards   *shards.State // the last map that the connection has carried, or nil
 }
 
 // Linked reports whether the node knows RL.LINK and RL.RUN.
@@ -98,11 +107,12 @@ func (s Status) appendRole(dst []byte) []byte {
 // MaxKilled is the most sessions that one reply to RL.LINK names.
 const MaxKilled = 4096
 
-// AppendLinked encodes the reply to RL.LINK, with the sessions whose clients the proxy must disconnect.
-func (s Status) AppendLinked(dst []byte, killed []SessionID) []byte {
-	dst = s.appendRole(append(dst, "*10\r\n"...))
+// AppendLinked encodes the reply to RL.LINK, with the sessions whose clients the proxy must disconnect. newMap is
+// the record of the shard map, unless the connection has already carried it.
+func (s Status) AppendLinked(dst []byte, newMap string, killed []SessionID) []byte {
+	dst = s.appendRole(append(dst, "*11\r\n"...))
 	dst = wire.AppendInt(dst, int64(s.History.Generation))
-	for _, text := range [...]string{s.History.Cluster, s.Source, s.Node, s.Process, s.Switches} {
+	for _, text := range [...]string{s.History.Cluster, s.Source, s.Node, s.Process, s.Switches, newMap} {
 		dst = redcon.AppendBulkString(dst, text)
 	}
 	var ids []byte

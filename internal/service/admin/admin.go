@@ -100,7 +100,7 @@ type Founder interface {
 	CreateUpload() (*os.File, error) // for a backup; it disappears when it is closed
 	// Init starts an empty cluster if backup is nil. It does not wait for the addresses in lost. The error
 	// may be ErrNotNow or ErrClusterExists.
-	Init(lost []string, backup io.ReadSeeker) error
+	Init(lost []string, backup io.ReadSeeker, at int64) error
 	// Recover only makes the plan if lost is nil.
 	Recover(lost []string) (RecoveryPlan, error)
 }

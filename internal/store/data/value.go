@@ -245,3 +245,12 @@ func PageBytes(head []byte) int64 {
 	n, _ := binary.Varint(head[headPrefix:])
 	return max(0, n-int64(len(head)))
 }
+
+// ListPages replies with the keys that a collection's pages have in their namespace.
+var ListPages = &Command{Arity: 2, Access: Reads, run: func(db *DB, args [][]byte) Reply {
+	v, pages := db.lookup(args[0]), Array()
+	if v.height > 0 {
+		v.eachPage(&v.root, v.height, func(number uint64) { pages.Items = append(pages.Items, Bulk(string(v.pageKey(number).Name))) })
+	}
+	return pages
+}}

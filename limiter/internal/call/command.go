@@ -120,6 +120,12 @@ var commands = map[string]*CommandInfo{
 	request.NamePauseSwitch: {Since: fsm.VersionMirror},
 	request.NameSetSwitch:   {Since: fsm.VersionMirror},
 
+	request.NameGetShard:     {Since: fsm.VersionShards, ReadOnly: true},
+	request.NameSetShard:     {Since: fsm.VersionShards, frees: true},
+	request.NameDisableShard: {Since: fsm.VersionShards},
+	request.NameLoadShard:    {Since: fsm.VersionShards, Routine: true},
+	request.NameTrimShard:    {Since: fsm.VersionShards, Routine: true},
+
 	request.NameCommitted:   {Since: fsm.VersionAsync, ReadOnly: true},
 	request.NameCatchUp:     {Since: fsm.VersionTxn, Routine: true},
 	request.NameAbandonHold: {Since: fsm.VersionTxn, Routine: true},

@@ -6,6 +6,7 @@ import (
 	"limitd/limiter/internal/event"
 	"limitd/limiter/internal/listing"
 	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/shard"
 	"limitd/limiter/internal/take"
 )
 
@@ -36,4 +37,9 @@ func (e *Engine) TypeOf(ns uint8, key []byte, now int64) string {
 func (e *Engine) Counts(key []byte, now int64) bool {
 	tx := &e.read(now).tx
 	return tx.Records(tx.Key(record.PolicySpace, key)) > 0
+}
+
+// ExportShard returns a page of the records that a split moves.
+func (e *Engine) ExportShard(version int64, cursor uint64) (*shard.Export, error) {
+	return shard.ExportPage(&e.read(e.f.Time()).tx, e.Shards.Applied(), version, cursor)
 }

@@ -8,6 +8,7 @@ import (
 	"limitd/limiter/internal/document"
 	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/rule"
+	"limitd/limiter/internal/shard"
 	"limitd/limiter/internal/state"
 	"limitd/limiter/internal/take"
 )
@@ -24,6 +25,7 @@ type deciders struct {
 	taker     take.Taker
 	checker   check.Checker
 	holds     check.Holds
+	guard     shard.Guard
 }
 
 // connect sets up the deciders for an engine, with that many bytes of scratch space.

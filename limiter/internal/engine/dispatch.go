@@ -9,6 +9,7 @@ import (
 	"limitd/limiter/internal/check"
 	"limitd/limiter/internal/event"
 	"limitd/limiter/internal/regional"
+	"limitd/limiter/internal/shard"
 	"limitd/limiter/internal/state"
 )
 
@@ -169,8 +170,22 @@ func (r *Round) runRequest(c *call.Call) (call.Reply, error) {
 		return event.New(&r.tx).OpenCursors(q)
 	case *request.SaveCursors:
 		return data.OK, event.New(&r.tx).SaveCursors(q)
+	case *request.GetShard:
+		return r.shard().Get(), nil
+	case *request.SetShard:
+		return r.shard().Set(q)
+	case *request.DisableShard:
+		return r.shard().Disable()
+	case *request.LoadShard:
+		return r.shard().Load(q)
+	case *request.TrimShard:
+		return r.shard().Trim(q)
 	}
 	return r.administer(c, q)
+}
+
+func (r *Round) shard() shard.Commands {
+	return shard.Commands{Tx: &r.tx, Cache: &r.e.Shards, Guard: &r.guard, Taker: &r.taker, Documents: &r.documents}
 }
 
 // administer runs a command of package admin.

@@ -32,6 +32,7 @@ import (
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/document"
 	"limitd/limiter/internal/scripting"
+	"limitd/limiter/internal/shard"
 	"limitd/limiter/internal/state"
 )
 
@@ -57,6 +58,7 @@ type Config struct {
 // Engine is safe for concurrent use.
 type Engine struct {
 	Limits call.Limits // the node's cache of limit expressions
+	Shards shard.Cache
 
 	cfg      Config
 	bounds   state.Config
@@ -70,7 +72,7 @@ type Engine struct {
 
 // New returns an engine over the applied state of f.
 func New(cfg Config, f *fsm.FSM, compiler document.Compiler) *Engine {
-	e := &Engine{cfg: cfg, f: f, compiler: compiler}
+	e := &Engine{cfg: cfg, f: f, compiler: compiler, Shards: shard.Cache{FSM: f}}
 	e.bounds = state.Config{
 		Node: cfg.Node, MaxMemory: cfg.MaxMemory, MaxLogEntries: cfg.MaxLogEntries, MaxRecordsPerKey: cfg.MaxRecordsPerKey,
 		MaxIDs: cfg.MaxIDs, IDTTL: cfg.IDTTL, DiskLow: cfg.DiskLow, OwnDiskLow: cfg.OwnDiskLow, Parse: e.Limits.Parse,

@@ -53,10 +53,11 @@ func (e *Engine) AnswerLocally(in *Reader, calls []call.Call, v View) int {
 	appliedAt := e.f.Time() // read before the table, so that the table has everything up to this time
 	d.beginReadOnly(e.f.Table(), v.Now, offset, appliedAt)
 	defer d.beginReadOnly(nil, 0, 0, 0) // an idle reader must not keep a replaced table alive
+	d.guard.View = e.Shards.In(&d.tx)
 	for i := range calls {
 		c := &calls[i]
 		call.SetError(c, nil) // it may have failed in an earlier attempt
-		if !d.answer(c, &v) {
+		if d.guard.Begin(c) != nil || !d.answer(c, &v) {
 			return i
 		}
 		call.MetaOf(c).DeniedLocally = !c.Verdict.Allowed

@@ -34,7 +34,7 @@ func (e *Engine) NewRound() *Round {
 	r := &Round{e: e}
 	r.connect(e, 512)
 	cfg := scripting.Config{MaxKey: e.cfg.MaxKey, Subscribers: e.cfg.Subscribers, Unsupported: e.cfg.Unsupported, Refusals: e.cfg.Refusals, Observer: e.cfg.Observer}
-	r.scripts = scripting.New(cfg, &r.tx, &r.taker)
+	r.scripts = scripting.New(cfg, &r.tx, &r.taker, &r.guard)
 	r.slots = slot.New(&r.tx)
 	return r
 }
@@ -78,6 +78,7 @@ func (r *Round) Begin(turn fsm.Turn, number uint64) {
 func (r *Round) beginOn(f *fsm.FSM, turn fsm.Turn) {
 	r.tx.Begin(f, turn)
 	r.reset(0)
+	r.guard.View = r.e.Shards.In(&r.tx)
 	r.calls = 0
 }
 
@@ -108,12 +109,16 @@ func (r *Round) decide(c *call.Call) {
 		c.Origin = &call.Origin{Base: r.tx.Turn.Base, Term: r.tx.Turn.Term, Round: r.number, Seq: uint64(r.calls), Node: r.e.cfg.Node}
 	}
 	r.calls++
-	if err := r.checkSupported(c); err != nil {
+	err := r.checkSupported(c)
+	if err == nil && !r.inExec {
+		err = r.guard.Begin(c)
+	}
+	if err != nil {
 		call.SetError(c, err)
 		return
 	}
 	writes := r.tx.Writes()
-	err := r.dispatch(c)
+	err = r.dispatch(c)
 	if err == nil {
 		err = r.tx.Err() // the call may have read a record that it could not decode
 	}

@@ -66,9 +66,13 @@ var (
 	ShapesSubkey  = []byte{2} // BanSpace: BanShapes
 
 	SwitchesSubkey = []byte{236} // SystemSpace: switches.Records, under the empty key
+	ShardSubkey    = []byte{235} // SystemSpace: shards.State, under ShardKey
 
 	SignalSubkey = []byte{fsm.CountedIdent, 3} // SystemSpace: Signal; the table counts them
 )
+
+// ShardKey is the key of the shard map.
+var ShardKey = []byte("shard")
 
 // DocumentKey is the key of all versions of the policy document.
 var DocumentKey = []byte("policy")

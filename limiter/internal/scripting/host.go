@@ -1,6 +1,7 @@
 package scripting
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -18,6 +19,7 @@ type host struct {
 	r        *Runner
 	outer    *call.Call // that runs the script
 	readOnly bool
+	strayed  error // why the shard has refused a command; the script fails even if it catches that
 
 	// micros is the last reply of TIME. The scripts of a round share one cluster time, but
 	// sliding logs use TIME as a unique member, so each reply is later than the one before.
@@ -72,6 +74,10 @@ func (h *host) run(args [][]byte) call.Reply {
 	}
 	if text := h.forbidden(c); text != "" {
 		return data.Error(text)
+	}
+	if err := h.r.guard.Continue(c); err != nil {
+		h.strayed = cmp.Or(h.strayed, err)
+		return data.Error(err.Error())
 	}
 	call.SetError(c, h.decide(c))
 	if c.Status != call.OK {

@@ -101,12 +101,17 @@ func (r *Runner) runScript(c *call.Call, p *program, keys, args [][]byte) script
 	}
 	s.host.r = r
 	s.host.outer = c
+	s.host.strayed = nil
 	s.host.readOnly = p.ReadOnly || call.CommandOf(c).ReadOnly
 	sp := r.tx.Savepoint()
 	result := s.vm.Run(p.Program, keys, args, &s.host, steps)
 	if failure := r.tx.AfterScript(); failure.Type == call.ReplyError {
 		result.Failed = true
 		result.Reply = failure
+	}
+	if s.host.strayed != nil {
+		result.Failed = true
+		result.Reply = data.Error(s.host.strayed.Error())
 	}
 	if result.Failed {
 		r.tx.Rollback(sp)

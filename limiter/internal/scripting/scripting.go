@@ -18,6 +18,7 @@ import (
 	"limitd/internal/base/refusal"
 	"limitd/internal/store/data"
 	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/shard"
 	"limitd/limiter/internal/state"
 	"limitd/limiter/internal/take"
 )
@@ -36,12 +37,13 @@ type Runner struct {
 	cfg     Config
 	tx      *state.Tx
 	taker   *take.Taker
+	guard   *shard.Guard
 	scripts *scripts
 }
 
-// New returns the runner of tx, whose taker is given.
-func New(cfg Config, tx *state.Tx, taker *take.Taker) Runner {
-	return Runner{cfg: cfg, tx: tx, taker: taker, scripts: &scripts{}}
+// New returns the runner of tx, whose taker and guard are given.
+func New(cfg Config, tx *state.Tx, taker *take.Taker, guard *shard.Guard) Runner {
+	return Runner{cfg: cfg, tx: tx, taker: taker, guard: guard, scripts: &scripts{}}
 }
 
 // Stack makes the runner share the compiled scripts, and the account of runaways, of the round before.

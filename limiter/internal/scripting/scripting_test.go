@@ -6,6 +6,7 @@ import (
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/counter"
 	"limitd/limiter/internal/scripting"
+	"limitd/limiter/internal/shard"
 	"limitd/limiter/internal/state/statetest"
 	"limitd/limiter/internal/take"
 )
@@ -13,7 +14,7 @@ import (
 // newRunner returns a function that runs a command on an empty table.
 func newRunner(t *testing.T) func(args ...string) (call.Reply, error) {
 	tx := statetest.New(t).Tx
-	r := scripting.New(scripting.Config{}, tx, new(take.New(tx, new(counter.New(tx)))))
+	r := scripting.New(scripting.Config{}, tx, new(take.New(tx, new(counter.New(tx)))), &shard.Guard{})
 	return func(args ...string) (call.Reply, error) {
 		c := &call.Call{Op: call.Command, Body: &call.Body{}}
 		for _, arg := range args {

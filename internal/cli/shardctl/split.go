@@ -1,0 +1,220 @@
+package shardctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"limitd/internal/base/shards"
+)
+
+const (
+	// MaxPause is the longest estimated pause that needs no consent. The proxy's default timeout covers it.
+	MaxPause = 2 * time.Second
+	// openPorts is how long the proxies get to open the new shard's port and connect to its nodes.
+	openPorts = 1500 * time.Millisecond
+	// retryFor is how long a split goes on after errors that a failover can cause.
+	retryFor = 30 * time.Second
+)
+
+// Split halves the shard at --addr.
+type Split struct {
+	To         string // the new nodes, as Address returns them
+	Lost       string // the new nodes of an unfinished split, which To replaces
+	AllowPause bool
+	Progress   func(format string, args ...any)
+
+	// Run sets these.
+	Map   shards.Map
+	Moved int
+	Pause time.Duration
+
+	c      *Cluster
+	paused time.Time
+}
+
+// Run begins the split or continues it. Each step is a version of the map, which shard 0 accepts only as the
+// successor of the previous one. So of two commands, one fails.
+func (s *Split) Run(ctx context.Context, c *Cluster) error {
+	s.c = c
+	own, err := c.own(ctx)
+	if err != nil {
+		return err
+	}
+	var giveUp time.Time
+	for reason := ""; ; time.Sleep(50 * time.Millisecond) {
+		err := s.attempt(ctx, own)
+		if giveUp.IsZero() {
+			giveUp = time.Now().Add(retryFor)
+		}
+		if !errors.As(err, new(transient)) || time.Now().After(giveUp) || ctx.Err() != nil {
+			return err
+		}
+		if err.Error() != reason {
+			reason = err.Error()
+			s.Progress("waiting: %s", reason)
+		}
+	}
+}
+
+func (s *Split) attempt(ctx context.Context, own *shards.State) error {
+	first, err := s.c.shardInfo(ctx, &own.Map, 0)
+	if err != nil {
+		return err
+	}
+	if first.State == nil {
+		return errNotSharded
+	}
+	s.Map = first.State.Map
+	err = s.begin(ctx, own.Self)
+	for err == nil && s.Map.Step != shards.Done {
+		switch s.Map.Step {
+		case shards.Planned:
+			err = s.handOver(ctx)
+		case shards.Moving:
+			err = s.move(ctx)
+		case shards.Serving:
+			err = s.finish(ctx)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return s.c.spread(ctx, s.Map)
+}
+
+// commit has shard 0 store the next version.
+func (s *Split) commit(ctx context.Context, next shards.Map) error {
+	err := s.c.set(ctx, &next, 0, s.Map.Version)
+	if err == nil {
+		s.Map = next
+	}
+	return err
+}
+
+// Continuation is the command that continues the unfinished split of a map.
+func Continuation(m *shards.Map) string {
+	return fmt.Sprintf("limitd shard split --addr %s --to %s", m.Shards[m.Source].Addr, m.Shards[m.Last()].Addr)
+}
+
+// begin records the split, or takes an unfinished one over.
+func (s *Split) begin(ctx context.Context, source int) error {
+	m, next := &s.Map, s.Map.Next()
+	existing := slices.IndexFunc(m.Shards, func(each shards.Shard) bool { return each.Addr == s.To })
+	unfinished := m.Step != shards.Done
+	replaces := m.Arriving(m.Last()) && s.Lost == m.Shards[m.Last()].Addr
+	switch {
+	case unfinished && m.Source == source && replaces:
+		next.Shards = next.Shards[:m.Last()]
+		return s.addShard(ctx, next, m.Shards[m.Last()].Slots)
+	case unfinished && m.Source == source && existing == m.Last():
+		s.Progress("continuing at the step %q", m.Step)
+		return s.commit(ctx, next) // an earlier command that still runs now fails
+	case unfinished:
+		return errors.New("another split is unfinished")
+	case existing > source && m.Shards[existing].Slots.Start == m.Shards[source].Slots.End:
+		s.Progress("this split is complete already")
+		return nil
+	case existing >= 0:
+		return fmt.Errorf("--to is shard %d; give empty nodes", existing)
+	case s.Lost != "":
+		return errors.New("--lost: no split is unfinished")
+	case len(m.Shards) == shards.MaxShards || m.Shards[source].Slots.Len() < 2:
+		return fmt.Errorf("there are at most %d shards, and each needs a slot", shards.MaxShards)
+	}
+	if err := s.c.spread(ctx, *m); err != nil { // all shards must be up
+		return err
+	}
+	next.Step, next.Source = shards.Planned, source
+	return s.addShard(ctx, next, shards.Range{})
+}
+
+// addShard starts the new cluster, and commits a map with it as the last shard.
+func (s *Split) addShard(ctx context.Context, next shards.Map, slots shards.Range) error {
+	s.Progress("1/5 checking the new nodes")
+	source := next.Shards[next.Source].Addr
+	cluster, err := s.c.startCluster(ctx, source, s.To)
+	if err == nil && s.Map.Step == shards.Done {
+		err = s.estimate(ctx, source)
+	}
+	if err != nil {
+		return err
+	}
+	s.Progress("2/5 adding shard %d to the map", len(next.Shards))
+	next.Shards = append(next.Shards, shards.Shard{Addr: s.To, Cluster: cluster, Slots: slots})
+	return s.commit(ctx, next)
+}
+
+// estimate rehearses the copy without writing, and refuses a long pause.
+func (s *Split) estimate(ctx context.Context, source string) error {
+	const writing = 4 // about how much longer the copy takes if the new shard commits it
+	began := time.Now()
+	keys, err := s.c.copyKeys(ctx, source, s.To, s.Map.Version, true)
+	if err != nil {
+		return err
+	}
+	pause := (writing*time.Since(began) + 50*time.Millisecond).Round(10 * time.Millisecond)
+	if pause > MaxPause && !s.AllowPause {
+		return fmt.Errorf("%d keys would pause for about %v, and their calls fail after the proxy's --timeout; pass --allow-pause to accept that", keys, pause)
+	}
+	s.Progress("    %d keys will pause for about %v", keys, pause)
+	return nil
+}
+
+// handOver takes half of the slots from the source. Their pause begins when the source has that map.
+func (s *Split) handOver(ctx context.Context) error {
+	if err := s.c.spread(ctx, s.Map); err != nil {
+		return err
+	}
+	time.Sleep(openPorts)
+	if _, err := s.c.shardInfo(ctx, &s.Map, s.Map.Last()); err != nil {
+		return err
+	}
+	next := s.Map.HandOver()
+	s.Progress("3/5 giving the slots %v to shard %d", next.Shards[next.Last()].Slots, next.Last())
+	s.paused = time.Now()
+	return s.commit(ctx, next)
+}
+
+// move copies the keys, and lets the new shard serve.
+func (s *Split) move(ctx context.Context) error {
+	m := s.Map
+	if err := s.c.spread(ctx, m, m.Source, m.Last()); err != nil {
+		return err
+	}
+	stopped, err := s.c.shardInfo(ctx, &m, m.Source)
+	if err != nil {
+		return err
+	}
+	s.Progress("4/5 copying their keys")
+	s.Moved, err = s.c.copyKeys(ctx, m.Shards[m.Source].Addr, s.To, m.Version, false)
+	if err != nil {
+		return err
+	}
+	if err := s.c.awaitTime(ctx, s.To, stopped.Now); err != nil {
+		return err
+	}
+	next := m.Next()
+	next.Step = shards.Serving
+	return s.commit(ctx, next)
+}
+
+// finish ends the pause, and has the source delete its copies.
+func (s *Split) finish(ctx context.Context) error {
+	m := s.Map
+	if err := s.c.spread(ctx, m, m.Source, m.Last()); err != nil {
+		return err
+	}
+	if s.Pause == 0 && !s.paused.IsZero() {
+		s.Pause = time.Since(s.paused)
+	}
+	s.Progress("5/5 shard %d serves; deleting its keys from shard %d", m.Last(), m.Source)
+	if err := s.c.trim(ctx, m.Shards[m.Source].Addr); err != nil {
+		return err
+	}
+	next := m.Next()
+	next.Step, next.Source = shards.Done, 0
+	return s.commit(ctx, next)
+}

@@ -1,0 +1,121 @@
+package shardctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"limitd/internal/base/shards"
+)
+
+// How far a new shard's clock may be from its source's. A lead refills the moving keys early, and a lag prolongs their pause.
+const (
+	maxLead = 100 * time.Millisecond
+	maxLag  = 500 * time.Millisecond
+)
+
+// startCluster has empty nodes form a cluster on the source's clock, unless they have. It returns that
+// cluster's name if it can be a shard.
+func (c *Cluster) startCluster(ctx context.Context, source, to string) (string, error) {
+	if _, err := c.call(ctx, to, "PING"); err != nil { // connects before the clock is read
+		return "", err
+	}
+	old, err := c.info(ctx, source)
+	if err != nil {
+		return "", err
+	}
+	if _, err := c.call(ctx, to, "RL.CLUSTER", "INIT", "TIME", old.Now); err != nil {
+		return "", err
+	}
+	var infos [3]shards.Info
+	for i, addr := range []string{source, to, source} {
+		infos[i], err = c.info(ctx, addr)
+		if err != nil {
+			return "", err
+		}
+	}
+	fresh := infos[1]
+	if err := checkTarget(infos[0], fresh, infos[2].Now); err != nil {
+		return "", fmt.Errorf("--to %s: %w", to, err)
+	}
+	_, err = c.call(ctx, to, "RL.CLUSTER", "CALENDAR", old.Offset/1e6)
+	return fresh.Cluster, err
+}
+
+// checkTarget compares a cluster with the source, whose time was later when it had answered.
+func checkTarget(source, fresh shards.Info, later int64) error {
+	switch {
+	case fresh.State != nil || fresh.Keys > 0 || fresh.Obstacle != "":
+		return errors.New("that cluster is in use; give empty nodes")
+	case fresh.Users != source.Users:
+		return errors.New("its users, passwords or permissions differ from the source's, so clients could not use it")
+	case fresh.MaxMemory != 0 && fresh.MaxMemory < source.MaxMemory/2:
+		return errors.New("its limits.max_memory is less than half of the source's")
+	case fresh.Now > later+int64(maxLead), fresh.Now < source.Now-int64(maxLag):
+		return fmt.Errorf("its cluster time differs from the source's by %v; give empty nodes with --discover, and do not run cluster init on them",
+			time.Duration(fresh.Now-source.Now).Round(time.Millisecond))
+	}
+	return nil
+}
+
+// awaitTime waits until a cluster's clock has reached a time, so that no moving key sees it go back.
+func (c *Cluster) awaitTime(ctx context.Context, addr string, at int64) error {
+	info, err := c.info(ctx, addr)
+	lag := time.Duration(at - info.Now)
+	if err == nil && lag > retryFor {
+		err = fmt.Errorf("the new shard's clock has fallen behind by %v; replace its nodes", lag)
+	}
+	if err == nil {
+		time.Sleep(lag)
+	}
+	return err
+}
+
+// copyKeys copies what a split moves, under a version of the map, and returns the number of keys. It reads
+// the next page while it writes one. In a rehearsal, the new shard only checks what it gets.
+func (c *Cluster) copyKeys(ctx context.Context, source, to string, version int64, rehearsal bool) (keys int, _ error) {
+	loads := make(chan string, 4)
+	both, ctx := errgroup.WithContext(ctx)
+	both.Go(func() error {
+		defer close(loads)
+		for cursor, more := int64(0), true; more; more = cursor != 0 {
+			reply, err := c.call(ctx, source, "RL.SHARD", "EXPORT", version, cursor)
+			if err != nil {
+				return err
+			}
+			page := reply.([]any)
+			cursor = page[0].(int64)
+			keys += int(page[1].(int64))
+			for _, load := range page[2:] {
+				select {
+				case loads <- load.(string):
+				case <-ctx.Done():
+					return ctx.Err()
+				}
+			}
+		}
+		return nil
+	})
+	both.Go(func() error {
+		const maxArgument = 16 << 10
+		for load := range loads {
+			command := []any{"RL.SHARD", "LOAD", version}
+			if rehearsal {
+				command[2] = 0
+			}
+			for part := range slices.Chunk([]byte(load), maxArgument) {
+				command = append(command, part)
+			}
+			if _, err := c.call(ctx, to, command...); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	err := both.Wait()
+	return keys, err
+}
