@@ -32,6 +32,13 @@ groups:
         annotations:
           summary: The failure of one zone would take the quorum with it.
           runbook_url: docs/troubleshooting.md#one-zone-has-too-many-voters
+      - alert: LimitdShardBlocked
+        expr: max by (namespace, job) (limitd_shard_blocked) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A shard waits for limitd shard split or repair. Run limitd shard list.
+          runbook_url: docs/shards.md#if-a-split-stops
       - alert: LimitdUnavailable
         expr: max by (namespace, job) (limitd_ready or up{job=~".*limitd.*",job!~".*limitd-proxy.*"} * 0) == 0
         for: 1m
