@@ -14,7 +14,7 @@ NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
-	./bin/limitd local
+	./bin/limitd local --proxy
 
 build:
 	$(GO) build -o bin/limitd ./cmd/limitd

@@ -42,7 +42,7 @@ type (
 )
 
 // ProbeKey is the key that readiness checks read.
-const ProbeKey = traffic.ProbeKey
+const ProbeKey = call.ProbeKey
 
 // Calls and their answers.
 type (

@@ -36,9 +36,9 @@ See docs/migrate.md.`,
 		Example: "  limitd mirror switch redis://10.0.0.5 limitd --exact 'LIMITS*/month*'\n  limitd mirror switch redis://10.0.0.5 redis",
 		Args:    cobra.ExactArgs(2), RunE: f.withStores(f.move),
 	}
-	move.Flags().StringArrayVar(&f.options.Exact, "exact", nil, "glob `PATTERN` of keys to copy during the pause, so that their counts are exact; can be repeated")
+	move.Flags().StringArrayVar(&f.options.Exact, "exact", nil, "glob `PATTERN` of keys to copy during the pause, and to delete from limitd if Redis lacks them; can be repeated")
 	move.Flags().BoolVar(&f.options.Cell, "redis-cell", false, "convert the keys of redis-cell among those of --exact")
-	move.Flags().BoolVar(&f.options.Force, "force", false, "switch to limitd despite dropped calls, errors in one store, or a pattern without keys")
+	move.Flags().BoolVar(&f.options.Force, "force", false, "switch despite the findings that need it, such as recent drops")
 	cmd.AddCommand(move, &cobra.Command{
 		Use: "status URL", Short: "Compare the stores; the exit code is 1 if anything speaks against a switch",
 		Args: cobra.ExactArgs(1), RunE: f.withStores(f.status),
@@ -93,9 +93,9 @@ func (f *mirrorFlags) move(cmd *cobra.Command, stores *mirrorctl.Stores, args []
 	case to != switches.Redis:
 		return errors.New("the last argument is the store that should answer: limitd or redis")
 	case len(o.Exact) > 0:
-		return errors.New("leave out --exact: the way back copies no keys, because Redis has got every call")
+		return errors.New("leave out --exact: the way back copies no keys")
 	default:
-		r, err = stores.ToRedis(cmd.Context())
+		r, err = stores.ToRedis(cmd.Context(), o.Force)
 	}
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (f *mirrorFlags) move(cmd *cobra.Command, stores *mirrorctl.Stores, args []
 	}
 	text := fmt.Sprintf("%s answers now; %d proxies paused for %d ms\n", r.Answering, r.Proxies, r.PauseMS)
 	if len(f.options.Exact) > 0 {
-		text += fmt.Sprintf("%d keys are exact; %d were corrected in the pause\n", r.Exact, r.Corrected)
+		text += fmt.Sprintf("%d keys are exact in the databases %v; %d were corrected and %d deleted in the pause\n", r.Exact, r.Databases, r.Corrected, r.Deleted)
 	}
 	return f.print(cmd, r, text)
 }
@@ -156,10 +156,12 @@ func mirrorSummary(r *mirrorctl.Report) string {
 		fmt.Fprintln(&out, note)
 	}
 	switch {
+	case r.Answering == switches.Limitd && len(r.Proxies) == 0:
+		out.WriteString("No proxy mirrors this Redis any more, so the move is finished. To begin another, see docs/mirror.md.\n")
 	case len(r.Objections) == 0:
 		fmt.Fprintf(&out, "Nothing speaks against a switch to %s.\n", r.Answering.Other())
 	case r.Answering == switches.Limitd:
-		out.WriteString("You can switch to redis at any time. Note:\n")
+		out.WriteString("Against a switch to redis, which is still possible:\n")
 		for _, each := range r.Objections {
 			fmt.Fprintf(&out, "  %s\n", each.Text)
 		}

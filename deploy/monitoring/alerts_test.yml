@@ -35,6 +35,14 @@ tests:
         exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'limitd_shard_blocked{job="limitd-bad"}', values: 1+0x40}
+      - {series: 'limitd_shard_blocked{job="limitd-good"}', values: 0+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdShardBlocked",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'up{job="limitd-bad"}', values: 0+0x40}
       - {series: 'up{job="limitd-good"}', values: 1+0x40}
       - {series: 'limitd_ready{job="limitd-bad"}', values: _x40}

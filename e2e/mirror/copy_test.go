@@ -22,7 +22,7 @@ func TestLateImportChangesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := startSite(t, redisServer, 1)
-			s.startProxy()
+			framework.WantReply(t, s.startProxy().client, "OK", "SET", "same", 1)
 			framework.WantReply(t, s.redis.client, "", command...)
 			framework.WantReply(t, s.cluster.Leader().Client, "OK", "SET", "quota", 5)
 			var switched sync.WaitGroup
@@ -35,7 +35,7 @@ func TestLateImportChangesNothing(t *testing.T) {
 					switched.Wait()
 				}
 			})
-			late := relayed.launch("import redis URL --match quota --replace --prune")
+			late := relayed.launch("import redis URL --match quota --match same --replace --prune")
 			framework.Eventually(t, time.Minute, "the import writes", func() bool { return held.String() != "" })
 			s.await(0, "", "mirror switch URL limitd")
 			switched.Done()

@@ -42,7 +42,7 @@ func (h HTTP) address(clientPort, i int) string {
 func (l *local) retryWithoutHTTP(c *child) bool {
 	log := c.logEnd()
 	lastLine := log[strings.LastIndexByte(log, '\n')+1:]
-	if l.http.Explicit || c.http == "" || !strings.Contains(lastLine, server.ErrHTTPListen.Error()) {
+	if l.HTTP.Explicit || c.http == "" || !strings.Contains(lastLine, server.ErrHTTPListen.Error()) {
 		return false
 	}
 	l.withoutHTTP(c)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -25,56 +26,77 @@ const localReady = 60 * time.Second
 
 // local is a cluster of child processes on this machine.
 type local struct {
+	Options
+	proxy    net.Listener // nil: none
 	out      io.Writer
 	self     string // this program, to start children with
 	dir      string
 	file     string // <dir>/cluster.toml
-	http     HTTP
-	demo     bool
 	children []*child
 	exited   chan *child
 }
 
-// Run starts nodes on consecutive ports, with their files in dir, and supervises them until
-// a signal arrives or ctx ends. The running program must be limitd.
-func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http HTTP, demo bool, durability string, remote Remote) error {
-	if durability != "sync" && durability != "async" {
-		return fmt.Errorf("--durability %q is unknown: use sync or async", durability)
+// Options are the flags of limitd local.
+type Options struct {
+	Dir, Durability string
+	Nodes, Port     int
+	Shards          int // 0: an unsharded cluster
+	Demo, Proxy     bool
+	HTTP            HTTP
+	Remote          Remote
+}
+
+// Run starts nodes on consecutive ports, and supervises them until a signal arrives or ctx ends. The
+// running program must be limitd.
+func Run(ctx context.Context, out io.Writer, o Options) error {
+	if o.Durability != "sync" && o.Durability != "async" {
+		return fmt.Errorf("--durability %q is unknown: use sync or async", o.Durability)
 	}
-	cfg, err := localConfig(dir, nodes, port)
+	prepare := prepareCluster
+	if o.Shards != 0 {
+		prepare = prepareShards
+	}
+	l, err := prepare(o)
 	if err != nil {
 		return err
 	}
-	err = remote.check(nodes)
-	if err != nil {
-		return err
-	}
-	all, err := localConfig(dir, nodes+remote.Count, port)
-	if err != nil {
-		return err
-	}
-	if err := http.check(len(all.Nodes), port); err != nil {
-		return err
-	}
-	if err := checkPorts(all); err != nil {
-		return err
-	}
-	l, err := prepareLocal(cfg, dir)
-	if err != nil {
-		return err
-	}
-	err = l.addRemote(all, remote)
-	if err != nil {
-		return err
-	}
-	l.out, l.http, l.demo = out, http, demo
+	l.out, l.Options = out, o
 	for i, c := range l.children {
-		c.http, c.async = http.address(port, i), durability == "async"
-		if c.http == "" && !http.Explicit {
+		c.http, c.async = o.HTTP.address(o.Port, i), o.Durability == "async"
+		if c.http == "" && !o.HTTP.Explicit {
 			l.withoutHTTP(c)
 		}
 	}
+	if err := l.listenForProxy(); err != nil {
+		return err
+	}
 	return l.run(ctx)
+}
+
+// prepareCluster writes an unsharded cluster.
+func prepareCluster(o Options) (*local, error) {
+	cfg, err := localConfig(o.Dir, o.Nodes, o.Port)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.Remote.check(o.Nodes); err != nil {
+		return nil, err
+	}
+	all, err := localConfig(o.Dir, o.Nodes+o.Remote.Count, o.Port)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.HTTP.check(len(all.Nodes), o.Port); err != nil {
+		return nil, err
+	}
+	if err := checkPorts(all); err != nil {
+		return nil, err
+	}
+	l, err := prepareLocal(cfg, o.Dir)
+	if err != nil {
+		return nil, err
+	}
+	return l, l.addRemote(all, o.Remote)
 }
 
 // prepareLocal writes the directory and its cluster.toml.
@@ -118,13 +140,16 @@ func (l *local) run(ctx context.Context) error {
 	if err := l.awaitAll(ctx, signals); err != nil {
 		return errors.Join(err, l.stop(signals))
 	}
+	if err := errors.Join(l.startProxy(ctx), l.split(ctx)); err != nil {
+		return errors.Join(err, l.stop(signals))
+	}
 	if l.running() == len(l.children) {
 		l.announce()
 	}
 	ctx, endDemo := context.WithCancel(ctx)
 	defer endDemo()
 	var messages <-chan string
-	if l.demo {
+	if l.Demo {
 		messages = l.startDemo(ctx)
 	}
 	for l.running() > 0 {
@@ -186,8 +211,18 @@ func (l *local) announce() {
 		fmt.Fprintf(l.out, "  %s  %s  pid %d%s\n", c.node.ID, c.node.RESP, c.pid(), far)
 	}
 	port := l.children[min(1, len(l.children)-1)].node.RESP
+	if l.proxy != nil {
+		port = l.proxy.Addr().String()
+		fmt.Fprintf(l.out, "  proxy  %s\n", port)
+	}
 	port = port[strings.LastIndexByte(port, ':')+1:]
+	if l.Shards > 0 {
+		port += " -c"
+	}
 	fmt.Fprintf(l.out, "All nodes answer. Try:\n  redis-cli -p %s CL.THROTTLE user:42 15 16 86400\n", port)
+	if l.Shards > 0 {
+		fmt.Fprintf(l.out, "  %s shard list --addr %s\n", osutil.ShellQuote(shortPath(l.self)), l.voters(0))
+	}
 	if i := slices.IndexFunc(l.children, func(c *child) bool { return c.http != "" }); i >= 0 {
 		fmt.Fprintf(l.out, "  curl http://%s/metrics\nConsole: http://%[1]s/\n", l.children[i].http)
 	}

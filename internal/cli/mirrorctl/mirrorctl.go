@@ -94,6 +94,22 @@ func (s *Stores) addLimitd(ctx context.Context, v *survey) error {
 	return err
 }
 
+func (v *survey) isFinished() bool { return v.Limitd && len(v.proxies) == 0 }
+
+// againstGoingBack returns what an operator should know before Redis answers again.
+func (v *survey) againstGoingBack() (reasons []string) {
+	if !v.Limitd || v.isFinished() {
+		return nil
+	}
+	if v.Incomplete {
+		reasons = append(reasons, "Redis has missed calls or lost keys since the switch, so only limitd has those counts; an import or --exact would overwrite them")
+	}
+	if len(v.proxies) < v.Proxies {
+		reasons = append(reasons, fmt.Sprintf("%d proxies mirrored at the switch, and %d do now; any that run without --mirror stay with limitd", v.Proxies, len(v.proxies)))
+	}
+	return reasons
+}
+
 func (v *survey) nextNumber() int64 { return max(v.Number+1, v.Pause+1, v.Now.UnixMilli()) }
 
 func (v *survey) fence(number int64, state string) []any {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"limitd/internal/base/switches"
+	"limitd/internal/cli/redisimport"
 	"limitd/internal/proxy/mirror/board"
 )
 
@@ -39,7 +40,10 @@ const (
 	Blocks     Weight = "blocks"
 )
 
-const noProxies = "no proxy mirrors this Redis; start them with limitd proxy --mirror"
+const (
+	noProxies = "no proxy mirrors this Redis; start them with limitd proxy --mirror"
+	noImport  = "No import from this address is recorded. Without one, limitd lacks the counts and lockouts from before the mirror."
+)
 
 func (r *Report) object(weight Weight, format string, args ...any) {
 	r.Objections = append(r.Objections, Objection{weight, fmt.Sprintf(format, args...)})
@@ -60,6 +64,15 @@ func (s *Stores) Status(ctx context.Context) (*Report, error) {
 		r.object(Blocks, "limitd: %v", err)
 	}
 	r.Answering = r.survey.Store()
+	if r.survey.isFinished() {
+		return r, nil
+	}
+	for _, reason := range r.survey.againstGoingBack() {
+		r.object(Warning, "%s", reason)
+	}
+	if err == nil && r.Answering == switches.Redis && !s.hasImported(ctx, &v) {
+		r.Notes = append(r.Notes, noImport)
+	}
 	r.checkProxies()
 	r.checkRows()
 	r.checkRefused()
@@ -125,6 +138,14 @@ func (s *Stores) clusterID(ctx context.Context) (string, error) {
 	return "", err
 }
 
+func (s *Stores) hasImported(ctx context.Context, v *survey) bool {
+	return slices.ContainsFunc(v.databases(), func(db int) bool {
+		source := s.source
+		source.DB = db
+		return redisimport.IsRecorded(ctx, source, s.limitd)
+	})
+}
+
 func (s *Stores) hasScript(ctx context.Context, store switches.Store, sha string) bool {
 	if store == switches.Redis {
 		return slices.Contains(s.board.Redis.ScriptExists(ctx, sha).Val(), true)
@@ -136,9 +157,6 @@ func (s *Stores) hasScript(ctx context.Context, store switches.Store, sha string
 func (r *Report) checkProxies() {
 	if len(r.Proxies) == 0 {
 		r.object(Blocks, noProxies)
-		if r.Answering == switches.Limitd {
-			r.Notes = append(r.Notes, "The switch is still at limitd from an earlier move. Before you mirror this Redis again, switch it to redis.")
-		}
 		return
 	}
 	for _, p := range r.Proxies {

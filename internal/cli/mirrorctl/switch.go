@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	maxCopy       = time.Second
 	confirmWithin = time.Second
 	followWithin  = 2 * time.Second
 )
@@ -34,7 +33,9 @@ type Result struct {
 	Proxies   int            `json:"proxies"`
 	PauseMS   int64          `json:"pause_ms"`
 	Exact     int            `json:"exact"`     // keys that match --exact
-	Corrected int            `json:"corrected"` // keys that were written or deleted during the pause
+	Corrected int            `json:"corrected"` // keys that were written during the pause
+	Deleted   int            `json:"deleted"`
+	Databases []int          `json:"databases"` // that --exact has covered
 	Warnings  []string       `json:"warnings"`
 }
 
@@ -54,22 +55,24 @@ func (s *Stores) ToLimitd(ctx context.Context, o Options) (*Result, error) {
 	if v.Limitd {
 		return r, nil
 	}
-	if err := s.prepare(ctx, report, o, r); err != nil {
+	keys := s.newExact(ctx, v, o)
+	if err := s.prepare(ctx, report, keys, o.Force, r); err != nil {
 		return nil, fmt.Errorf("not switched: %w", err)
 	}
 
-	next := board.Position{ID: v.ID, Switch: switches.Switch{Number: v.nextNumber()}}
-	if _, err := s.call(ctx, "RL.MIRROR", "PAUSE", v.ID, next.Number); err != nil {
+	number := v.nextNumber()
+	if _, err := s.call(ctx, "RL.MIRROR", "PAUSE", v.ID, number); err != nil {
 		return nil, fmt.Errorf("not switched: %w", err)
 	}
 	began := time.Now()
-	if err := s.pauseAndCopy(ctx, v, next.Number, o, r); err != nil {
-		if s.setInLimitd(ctx, next) == nil { // no late copy can arrive now, so the pause may end early
-			_ = s.board.Set(ctx, next)
+	if err := s.pauseAndCopy(ctx, v, number, keys, r); err != nil {
+		stay := board.Position{ID: v.ID, Switch: switches.Switch{Number: number}}
+		if s.setInLimitd(ctx, stay) == nil { // no late copy can arrive now, so the pause may end early
+			_ = s.board.Set(ctx, stay)
 		}
 		return nil, fmt.Errorf("not switched, and you can try again: %w", err)
 	}
-	next.Limitd = true
+	next := board.Position{ID: v.ID, Switch: switches.Switch{Number: number, Limitd: true}, Proxies: len(v.proxies)}
 	if err := s.setInLimitd(ctx, next); err != nil {
 		return nil, fmt.Errorf("limitd has not confirmed the switch; limitd mirror status says which store answers: %w", err)
 	}
@@ -85,10 +88,18 @@ func (s *Stores) setInLimitd(ctx context.Context, p board.Position) error {
 }
 
 // prepare weighs the objections, and rehearses the copy.
-func (s *Stores) prepare(ctx context.Context, report *Report, o Options, r *Result) error {
+func (s *Stores) prepare(ctx context.Context, report *Report, keys exact, force bool, r *Result) error {
+	if !slices.ContainsFunc(report.Objections, func(each Objection) bool { return each.Weight == Blocks }) {
+		if err := keys.check(ctx, report); err != nil {
+			return err
+		}
+	}
+	if slices.Contains(report.Notes, noImport) && len(keys.Match) == 0 {
+		r.warn(noImport)
+	}
 	var reasons []string
 	for _, each := range report.Objections {
-		if each.Weight == Warning || (each.Weight == NeedsForce && o.Force) {
+		if each.Weight == Warning || (each.Weight == NeedsForce && force) {
 			r.warn("%s", each.Text)
 		} else {
 			reasons = append(reasons, fmt.Sprintf("%s (%s)", each.Text, each.Weight))
@@ -97,65 +108,27 @@ func (s *Stores) prepare(ctx context.Context, report *Report, o Options, r *Resu
 	if len(reasons) > 0 {
 		return errors.New(strings.Join(reasons, "; "))
 	}
-	if _, throttles := report.Rows["CL.THROTTLE"]; throttles && len(o.Exact) > 0 && !o.Cell {
+	if _, throttles := report.Rows["CL.THROTTLE"]; throttles && len(keys.Match) > 0 && !keys.Cell {
 		return errors.New("the clients use CL.THROTTLE, so --exact needs --redis-cell")
 	}
 	v := &report.survey
 	if err := s.setInLimitd(ctx, v.Position); err != nil { // limitd may have been dead during the way back
 		return err
 	}
-	var took time.Duration
-	for range 2 { // the first copy leaves less to do
-		began := time.Now()
-		unmatched, err := s.copyExact(ctx, v, o, v.fence(v.Number, request.FenceRedis), r)
-		took = time.Since(began)
-		switch {
-		case err != nil:
-			return err
-		case len(unmatched) > 0 && !o.Force:
-			return fmt.Errorf("no key in Redis matches --exact %q; check the pattern, or pass --force if it is right", unmatched)
-		case took <= maxCopy:
-			return nil
-		}
-	}
-	return fmt.Errorf("finding and copying the %d keys of --exact takes %v, and the pause allows %v; choose fewer keys, run this nearer to both stores, or leave --exact out",
-		r.Exact, took.Round(time.Millisecond), maxCopy)
+	return keys.rehearse(ctx, v.fence(v.Number, request.FenceRedis))
 }
 
-// copyExact makes the keys of --exact what they are in Redis, in each database that the clients use. It
-// returns the patterns that match nothing.
-func (s *Stores) copyExact(ctx context.Context, v *survey, o Options, fence []any, r *Result) ([]string, error) {
-	if len(o.Exact) == 0 {
-		return nil, nil
-	}
-	unmatched := slices.Clone(o.Exact)
-	r.Exact, r.Corrected = 0, 0
-	for _, db := range v.databases() {
-		source := s.source
-		source.DB = db
-		copied, err := redisimport.Run(ctx, redisimport.Options{
-			Source: source, Target: s.limitd, DB: db, Match: o.Exact, Cell: o.Cell, Replace: true, Prune: true, KeysOnly: true, Fence: fence,
-		})
-		if err != nil {
-			return nil, err
-		}
-		if copied.Skipped > 0 {
-			return nil, fmt.Errorf("%d keys of --exact cannot be copied, such as %.200q: %s", copied.Skipped, copied.Reasons[0].Keys[0], copied.Reasons[0].Reason)
-		}
-		r.Exact += copied.Matched
-		r.Corrected += copied.Copied + copied.Replaced + copied.Deleted
-		unmatched = slices.DeleteFunc(unmatched, func(pattern string) bool { return !slices.Contains(copied.Unmatched, pattern) })
-	}
-	return unmatched, nil
-}
-
-func (s *Stores) pauseAndCopy(ctx context.Context, v *survey, number int64, o Options, r *Result) error {
+func (s *Stores) pauseAndCopy(ctx context.Context, v *survey, number int64, keys exact, r *Result) error {
 	ctx, cancel := context.WithTimeout(ctx, switches.Accepting)
 	defer cancel()
 	if err := s.pause(ctx, number); err != nil {
 		return err
 	}
-	_, err := s.copyExact(ctx, v, o, v.fence(number, request.FencePaused), r)
+	copied, err := keys.copy(ctx, v.fence(number, request.FencePaused))
+	r.Exact = copied.Matched
+	r.Corrected = copied.Copied
+	r.Deleted = copied.Deleted
+	r.Databases = keys.databases
 	if ctx.Err() != nil || errors.Is(err, redisimport.ErrFenced) {
 		return errors.New("the pause has ended before the copy")
 	}
@@ -203,17 +176,21 @@ func (s *Stores) awaitFollowers(ctx context.Context, number int64, r *Result) {
 }
 
 // ToRedis makes Redis answer. It needs neither limitd nor any proxy's confirmation.
-func (s *Stores) ToRedis(ctx context.Context) (*Result, error) {
+func (s *Stores) ToRedis(ctx context.Context, force bool) (*Result, error) {
 	v, err := s.checkedSurvey(ctx)
-	if err != nil {
+	if err != nil && !errors.Is(err, board.ErrReport) {
 		return nil, fmt.Errorf("not switched: %w", err)
+	}
+	if err == nil && v.isFinished() && !force {
+		return nil, errors.New("not switched: no proxy mirrors this Redis, so no application would go back. To prepare another move, pass --force")
 	}
 	r := &Result{Answering: switches.Redis, Changed: v.Limitd, Proxies: len(v.proxies), Warnings: []string{}}
 	next := board.Position{ID: v.ID, Switch: switches.Switch{Number: v.nextNumber()}}
+	r.Warnings = append(r.Warnings, v.againstGoingBack()...)
 	if v.Limitd && len(v.proxies) > 0 {
 		began := time.Now()
 		if err := s.pause(ctx, next.Number); err != nil {
-			r.warn("the last calls may be missing in Redis: %v", err)
+			r.warn("some calls were still under way, as is usual while limitd is down; Redis may lack those")
 		}
 		r.PauseMS = time.Since(began).Milliseconds()
 	}

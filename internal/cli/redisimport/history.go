@@ -3,6 +3,8 @@ package redisimport
 import (
 	"context"
 	"fmt"
+
+	"limitd/internal/client"
 )
 
 const reasonAbsent = "absent in limitd after an earlier import, so it may have been deleted there; --replace copies it"
@@ -21,6 +23,12 @@ func readHistory(ctx context.Context, to *target, from Source) (*history, error)
 	reply, err := to.do(ctx, "SMEMBERS", h.key)
 	h.patterns = itemsOf(reply)
 	return h, err
+}
+
+// IsRecorded reports whether limitd knows of an import from a source into the same database.
+func IsRecorded(ctx context.Context, from Source, limitd client.Client) bool {
+	h, _ := readHistory(ctx, &target{client: limitd, db: from.DB}, from)
+	return len(h.patterns) > 0
 }
 
 func (h *history) record(ctx context.Context, imported []string) error {

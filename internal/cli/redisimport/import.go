@@ -130,6 +130,9 @@ func (r *run) importAll(ctx context.Context) error {
 		return errors.New("the source cluster moved slots during the import, so keys may be missing; run it again")
 	}
 	r.report.Unmatched = r.unused
+	if r.report.Matched == 0 && !r.KeysOnly && !r.DryRun {
+		r.Prune = false // the source may be the wrong one, or have lost its keys
+	}
 	if r.Prune {
 		if err := r.prune(ctx, readers); err != nil {
 			return err

@@ -37,6 +37,7 @@ type control struct {
 	// Only the goroutine for Redis uses these.
 	published board.Proxy
 	failing   bool
+	seen      switches.Switch // in Redis, at the last poll
 }
 
 func newControl(m *Mirror) control {
@@ -127,10 +128,8 @@ func (c *control) poll(ctx context.Context) error {
 	c.heardRedis.Store(true)
 
 	p := c.report(orders.Now)
-	if p.Switch != orders.Switch {
-		if err := b.Set(ctx, board.Position{Switch: p.Switch, ID: c.id}); err != nil {
-			return err
-		}
+	if err := c.correct(ctx, orders, p.Switch); err != nil {
+		return err
 	}
 	changed := p.Switch != c.published.Switch || p.Paused != c.published.Paused || p.Cluster != c.published.Cluster
 	if !changed && p.Seen.Sub(c.published.Seen).Abs() < publishEvery {
@@ -147,6 +146,21 @@ func (c *control) poll(ctx context.Context) error {
 	if isNew { // a pause that has just begun may not be waiting for this proxy
 		return c.poll(ctx)
 	}
+	return nil
+}
+
+// correct gives Redis the position if it lacks that, and notes there if it has missed calls or lost keys.
+func (c *control) correct(ctx context.Context, orders board.Orders, current switches.Switch) error {
+	lacks := orders.Switch != current
+	old := orders.Now.Sub(time.UnixMilli(current.Number)) > time.Minute
+	lost := lacks && (c.seen == current || old)
+	incomplete := current.Limitd && (lost || c.m.missedUnder.Load() == current.Number)
+	if lacks || (incomplete && !orders.Incomplete) {
+		if err := c.m.cfg.Board.Set(ctx, board.Position{Switch: current, ID: c.id, Incomplete: incomplete}); err != nil {
+			return err
+		}
+	}
+	c.seen = current
 	return nil
 }
 

@@ -68,8 +68,9 @@ type Mirror struct {
 	control control
 	buffers buffers.Budget
 
-	clients atomic.Int64
-	unnamed atomic.Bool // see board.Proxy
+	clients     atomic.Int64
+	unnamed     atomic.Bool  // see board.Proxy
+	missedUnder atomic.Int64 // the number of the switch when Redis last missed a call
 }
 
 // New returns a mirror. It fails if Redis answers and is unsuitable, but not if it is down.

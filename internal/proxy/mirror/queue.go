@@ -95,7 +95,7 @@ type lane struct {
 func (q *queue) add(to route, c *call) {
 	c.queued = time.Now()
 	if !q.tryAdd(to, c) {
-		q.m.stats.add(to, c, nil)
+		q.count(to, c, nil)
 	}
 }
 
@@ -121,9 +121,18 @@ func (q *queue) tryAdd(to route, c *call) bool {
 	return true
 }
 
-// finish counts a call and removes it. second is nil for a drop.
+// count counts a call. second is nil for a drop.
+func (q *queue) count(to route, c *call, second *summary) {
+	q.m.stats.add(to, c, second)
+	missed := second == nil || (second.err != "" && c.first.err == "")
+	if missed && to.store == switches.Redis {
+		q.m.missedUnder.Store(q.m.gate.position().Number)
+	}
+}
+
+// finish counts a call and removes it.
 func (q *queue) finish(l *lane, c *call, second *summary) {
-	q.m.stats.add(l.route, c, second)
+	q.count(l.route, c, second)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.calls--

@@ -129,9 +129,11 @@ func (s *scripts) askFor(first switches.Store, sha string) bool {
 	if s.reload == "" || script == nil || !script.unknown(first) {
 		return false
 	}
-	script.asked = !script.asked && script.askedFor != s.reload
-	if script.asked {
-		script.askedFor = s.reload
+	if script.asked || script.askedFor == s.reload {
+		script.asked = false
+		return false
 	}
-	return script.asked
+	script.asked = true
+	script.askedFor = s.reload
+	return true
 }

@@ -200,13 +200,13 @@ func (s *session) screen(batch []*command, piped bool) {
 // before the client has the reply, so whatever it sends next, on any connection, is queued later.
 func (s *session) note(c *command, r *reply) {
 	switch {
-	case c.instead != nil:
+	case c.instead != nil: // the store has not seen it
 	case c.name == "EXEC" && s.multi != nil:
 		if !r.failed() && !r.isNull() {
 			s.mirrorTransaction(c, r)
 		}
 		s.endTransaction()
-	case r.failed() && s.multi != nil:
+	case r.failed() && s.multi != nil: // it was not queued
 	case !r.ran(c):
 		s.m.scripts.note(s.first.store, c, r)
 	case c.name == "DISCARD", c.name == "RESET":

@@ -64,7 +64,8 @@ func (a *Admin) SetSwitch(q *request.SetSwitch) (call.Reply, error) {
 	return a.storeSwitch(q.ID, switches.Record{Switch: next})
 }
 
-// Fence fails with a conflict unless the switch is as the copier has left it.
+// Fence begins each transaction that copies keys from Redis. It aborts that with a conflict if the copy's pause is over,
+// or if limitd knows a later position or pause than the import did when it began.
 func (a *Admin) Fence(q *request.Fence) (call.Reply, error) {
 	r := a.Switches()[q.ID]
 	var open bool

@@ -10,6 +10,9 @@ import (
 	"limitd/trace"
 )
 
+// ProbeKey is the key that readiness checks read.
+const ProbeKey = "limitd:ready"
+
 // Op is what a call asks.
 type Op uint8
 

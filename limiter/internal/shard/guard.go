@@ -62,7 +62,7 @@ func (g *Guard) check(c *call.Call) error {
 	switch {
 	case isRefused(c):
 		return errFeature
-	case Administers(c):
+	case administers(c), isProbe(c):
 		return nil
 	case v.Stale:
 		return errStale
@@ -89,8 +89,13 @@ func isRefused(c *call.Call) bool {
 	return slices.ContainsFunc(refusedCommands, func(name string) bool { return call.IsCommand(c, name) })
 }
 
-// Administers reports whether a call concerns the cluster, and not its keys or scripts.
-func Administers(c *call.Call) bool { return c.Op == call.Command && call.CommandOf(c).Typed }
+// isProbe reports whether a call is a readiness check, which every shard must pass.
+func isProbe(c *call.Call) bool {
+	return c.Op == call.Exists && len(c.More) == 0 && string(c.Key) == call.ProbeKey
+}
+
+// administers reports whether a call concerns the cluster, and not its keys or scripts.
+func administers(c *call.Call) bool { return c.Op == call.Command && call.CommandOf(c).Typed }
 
 // RunsScript reports whether a call is EVAL, FCALL or one of their forms.
 func RunsScript(c *call.Call) bool {

@@ -120,14 +120,11 @@ func (k *Keys) count(c *call.Call, weight int64) {
 	}
 }
 
-// ProbeKey is the key that readiness checks read. They are not traffic.
-const ProbeKey = "limitd:ready"
-
 // IsCommand reports whether a call is a script, a data command, or a Redis command on whole keys.
 func IsCommand(c *call.Call) bool {
 	switch c.Op {
 	case call.Exists:
-		return string(c.Key) != ProbeKey
+		return string(c.Key) != call.ProbeKey // readiness checks are not traffic
 	case call.Reset, call.Type, call.TTL:
 		return true
 	case call.Command:

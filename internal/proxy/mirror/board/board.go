@@ -70,6 +70,9 @@ func (b Board) Check(ctx context.Context) error {
 type Position struct {
 	switches.Switch
 	ID string `json:"id"` // under which limitd has its copy
+
+	Proxies    int  `json:"proxies,omitempty"`    // that were mirroring at the switch
+	Incomplete bool `json:"incomplete,omitempty"` // Redis has missed calls or lost keys since
 }
 
 // Orders are what the proxies obey.
@@ -100,6 +103,10 @@ func (b Board) Orders(ctx context.Context) (o Orders, err error) {
 		var p Position
 		if err := json.Unmarshal([]byte(text), &p); err != nil {
 			return o, fmt.Errorf("the key %s is invalid: %w", switchKey, err)
+		}
+		if p.Switch == o.Switch {
+			p.Proxies = max(p.Proxies, o.Proxies)
+			p.Incomplete = p.Incomplete || o.Incomplete
 		}
 		if switches.Later(o.Switch, p.Switch) == p.Switch {
 			o.Position = p
@@ -145,6 +152,9 @@ func (b Board) Remove(ctx context.Context, name string) error {
 	return b.Redis.HDel(ctx, proxiesKey, name).Err()
 }
 
+// ErrReport is the error of a report that cannot be read.
+var ErrReport = errors.New("a proxy's report is invalid")
+
 // Proxies returns the reports of the running proxies, by name. It removes those that are an hour old.
 func (b Board) Proxies(ctx context.Context) ([]Proxy, error) {
 	pipe := b.Redis.Pipeline()
@@ -156,7 +166,7 @@ func (b Board) Proxies(ctx context.Context) ([]Proxy, error) {
 	for name, text := range reports.Val() {
 		var p Proxy
 		if err := json.Unmarshal([]byte(text), &p); err != nil {
-			return nil, fmt.Errorf("the field %.80q of the key %s is invalid: %w", name, proxiesKey, err)
+			return nil, fmt.Errorf("%w; delete the field %.80q of the key %s: %w", ErrReport, name, proxiesKey, err)
 		}
 		switch age := now.Val().Sub(p.Seen); {
 		case age < Gone:

@@ -30,7 +30,7 @@ type Row struct {
 	Total  Counts `json:"total"`  // since the proxy started
 	Recent Counts `json:"recent"` // of the last 30 to 60 seconds
 
-	Error   string `json:"error,omitempty"`   // the last that only one store gave
+	Error   string `json:"error,omitempty"`   // the last that only one store gave, after that store's name
 	Lasting bool   `json:"lasting,omitempty"` // it says that the call cannot work, and none has worked since
 }
 

@@ -1,0 +1,75 @@
+//go:build mirror
+
+package mirror
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"limitd/e2e/framework"
+)
+
+func TestExactRefusesDoubtfulPatterns(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	limitd := s.cluster.Leader().Client
+	framework.WantReply(t, s.startProxy().client, "OK", "MSET", "quota:ann", 1, "{quota:ann}:value", 1)
+	framework.WantReply(t, limitd, "OK", "MSET", "quota:other", 7, "lock:other", 7)
+	s.await(0, "No import from this address", "mirror status URL")
+	refusal := s.run(2, "mirror switch URL limitd --exact quota:* --exact lock:*")
+	for _, want := range []string{"only limitd has (2)", `matches --exact "lock:*"`, "add --exact '{quota:"} {
+		if !strings.Contains(refusal, want) {
+			t.Errorf("%q lacks %q", refusal, want)
+		}
+	}
+	s.run(2, "import redis URL --match lock:* --replace --prune")
+	framework.WantReply(t, limitd, "2", "EXISTS", "quota:other", "lock:other")
+	s.await(0, "1 deleted", "mirror switch URL limitd --exact quota:* --force")
+}
+
+func TestExactCoversAQuietDatabase(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	redis, limitd := s.redis.client.Conn(), s.cluster.Leader().Client.Conn()
+	redis.Select(t.Context(), 2)
+	limitd.Select(t.Context(), 2)
+	redis.Set(t.Context(), "quota", 8, 0)
+	limitd.Set(t.Context(), "quota", 1, 0)
+	s.startProxy()
+	s.await(0, "databases [0 2]", "mirror switch URL limitd --exact quota")
+	if got := limitd.Get(t.Context(), "quota").Val(); got != "8" {
+		t.Errorf("the quota is %q", got)
+	}
+}
+
+func TestWayBackWarnsOfLostCounts(t *testing.T) {
+	for name, damage := range map[string][]any{"emptied": {"FLUSHALL"}, "failed call": {"SET", "quota", "text"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startSite(t, redisServer, 1)
+			proxy := s.startProxy()
+			s.await(0, "", "mirror switch URL limitd")
+			s.await(0, "Nothing speaks against a switch to redis", "mirror status URL")
+			framework.WantReply(t, s.redis.client, "OK", damage...)
+			framework.WantReply(t, proxy.client, "1", "INCR", "quota")
+			s.await(1, "Redis has missed calls", "mirror status URL")
+			s.startProxy()
+			proxy.Signal(syscall.SIGTERM) // the warning outlives a rollout
+			s.await(0, "Redis has missed calls", "mirror switch URL redis")
+		})
+	}
+}
+
+func TestNoWayBackAfterTheFinish(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	first, last := s.startProxy(), s.startProxy()
+	s.await(0, "", "mirror switch URL limitd")
+	first.Signal(syscall.SIGTERM)
+	s.await(1, "stay with limitd", "mirror status URL")
+	last.Signal(syscall.SIGTERM)
+	s.await(0, "the move is finished", "mirror status URL")
+	s.run(2, "mirror switch URL redis")
+	s.run(0, "mirror switch URL redis --force")
+}
