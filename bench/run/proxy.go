@@ -45,12 +45,17 @@ func withProxy(ctx context.Context, c *nodes.Cluster, use func(*front) error) er
 	if err != nil {
 		return err
 	}
+	argv := []string{c.Program, "proxy", "--addr", addrList(c), "--listen", listen[0]}
+	return withFront(ctx, c.Dir, listen[0], argv, use)
+}
+
+// addrList is the value of --addr for a cluster.
+func addrList(c *nodes.Cluster) string {
 	var addrs []string
 	for _, n := range c.Nodes {
 		addrs = append(addrs, n.Addr)
 	}
-	argv := []string{c.Program, "proxy", "--addr", strings.Join(addrs, ","), "--listen", listen[0]}
-	return withFront(ctx, c.Dir, listen[0], argv, use)
+	return strings.Join(addrs, ",")
 }
 
 const twemproxyConfig = `bench:

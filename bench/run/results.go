@@ -19,6 +19,7 @@ var topics = []topic{
 	{"Failures and large states", "failover stability join memory- proxy-memory pauses- restart-", ""},
 	{"SDKs", "sdk-", "The nodes are asynchronous. Each library uses a Redis without persistence."},
 	{"The proxy", "proxy-", "limitd is called through its proxy, and Redis directly or through twemproxy. The CPU time of all\nnodes, and that of the other side, includes the side's proxy."},
+	{"Shards", "shards-", "CPU quotas on one machine stand in for separate machines. The nodes are synchronous."},
 	{"Envoy", "envoy-", "Fifty callers send HTTP requests through Envoy."},
 	{"Overload and distance", "neighbour- flooded- regional-", ""},
 	{"Against the previous release", "previous-", ""},

@@ -181,11 +181,15 @@ type serverRuns struct{ rates, p50, p99, leaderCPU, totalCPU []float64 }
 
 // measure adds a round of admissions. The leader is one of the servers.
 func (s *serverRuns) measure(ctx context.Context, p load.Plan, leader *proc.Process, servers []*proc.Process) error {
+	return s.measureLoad([]*proc.Process{leader}, servers, func() (*load.Result, error) { return drive(ctx, p, true) })
+}
+
+func (s *serverRuns) measureLoad(leaders, servers []*proc.Process, run func() (*load.Result, error)) error {
 	var r *load.Result
 	var leaderCPU time.Duration
 	totalCPU, err := cpuOf(servers, func() (err error) {
-		leaderCPU, err = cpuOf([]*proc.Process{leader}, func() (err error) {
-			r, err = drive(ctx, p, true)
+		leaderCPU, err = cpuOf(leaders, func() (err error) {
+			r, err = run()
 			return err
 		})
 		return err

@@ -83,3 +83,18 @@ func (q *quota) hold(pid int) error { return set(q.dir, "cgroup.procs", fmt.Spri
 
 // close removes the group. Its processes must be gone.
 func (q *quota) close() error { return os.Remove(q.dir) }
+
+// LimitCPU holds a process outside any lab to a share of one processor. Call remove when the process is gone.
+func LimitCPU(pid int, share float64) (remove func() error, _ error) {
+	q, err := newQuota()
+	if err != nil {
+		return nil, err
+	}
+	if err := q.bound(share); err != nil {
+		return nil, errors.Join(err, q.close())
+	}
+	if err := q.hold(pid); err != nil {
+		return nil, errors.Join(err, q.close())
+	}
+	return q.close, nil
+}
