@@ -30,6 +30,7 @@ type site struct {
 	shards []*shard // in the order of their start
 	flags  []string // of every node
 	caFile string
+	cert   *testcert.Cert
 	secure *tls.Config
 }
 
@@ -41,17 +42,23 @@ type shard struct {
 
 // startSite starts one unsharded cluster. All nodes of the site get the flags.
 func startSite(t *testing.T, flags ...string) *site {
+	s := newSite(t, flags...)
+	first := s.startNodes()
+	s.run("cluster", "init", "--addr", first.addr)
+	first.awaitHealthy()
+	return s
+}
+
+// newSite returns a site without nodes.
+func newSite(t *testing.T, flags ...string) *site {
 	ca := testcert.NewCA(t.TempDir(), "ca")
 	cert := ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
 	pool, err := certs.LoadPool(ca.CertFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &site{t: t, caFile: ca.CertFile, secure: &tls.Config{RootCAs: pool, ServerName: "127.0.0.1"}}
+	s := &site{t: t, caFile: ca.CertFile, cert: cert, secure: &tls.Config{RootCAs: pool, ServerName: "127.0.0.1"}}
 	s.flags = append(flags, "--tls-cert", cert.CertFile, "--tls-key", cert.KeyFile, "--requirepass-file", framework.TempFile(t, "password", password))
-	first := s.startNodes()
-	s.run("cluster", "init", "--addr", first.addr)
-	first.awaitHealthy()
 	return s
 }
 
