@@ -35,7 +35,7 @@ func TestLocalProxy(t *testing.T) {
 	}
 	framework.WantReply(t, framework.Dial(t, framework.Addr(proxy+1)), "1", "INCR", "n")
 	taken.Close()
-	p.Signal(syscall.SIGTERM)
+	p.Cmd.Process.Signal(syscall.SIGTERM)
 	p.Wait(time.Minute)
 	startLocalWith(t, dir, proxy+1, "--proxy")
 	framework.WantReply(t, framework.Dial(t, framework.Addr(proxy)), "2", "INCR", "n")
@@ -56,7 +56,7 @@ func TestLocalShardsKeepTheirCounts(t *testing.T) {
 			t.Error(got)
 		}
 		c.Close()
-		p.Signal(syscall.SIGTERM)
+		p.Cmd.Process.Signal(syscall.SIGTERM)
 		p.Wait(time.Minute)
 	}
 }

@@ -55,7 +55,7 @@ func TestWayBackWarnsOfLostCounts(t *testing.T) {
 			framework.WantReply(t, proxy.client, "1", "INCR", "quota")
 			s.await(1, "Redis has missed calls", "mirror status URL")
 			s.startProxy()
-			proxy.Signal(syscall.SIGTERM) // the warning outlives a rollout
+			proxy.Cmd.Process.Signal(syscall.SIGTERM) // the warning outlives a rollout
 			s.await(0, "Redis has missed calls", "mirror switch URL redis")
 		})
 	}
@@ -66,9 +66,9 @@ func TestNoWayBackAfterTheFinish(t *testing.T) {
 	s := startSite(t, redisServer, 1)
 	first, last := s.startProxy(), s.startProxy()
 	s.await(0, "", "mirror switch URL limitd")
-	first.Signal(syscall.SIGTERM)
+	first.Cmd.Process.Signal(syscall.SIGTERM)
 	s.await(1, "stay with limitd", "mirror status URL")
-	last.Signal(syscall.SIGTERM)
+	last.Cmd.Process.Signal(syscall.SIGTERM)
 	s.await(0, "the move is finished", "mirror status URL")
 	s.run(2, "mirror switch URL redis")
 	s.run(0, "mirror switch URL redis --force")
