@@ -17,7 +17,7 @@ func newLocal() *cobra.Command {
 directory per node. The data is kept for the next run.
 
 The configuration is in DIRECTORY/cluster.toml and the log of node n2 is in
-DIRECTORY/n2.log. If a node exits, the command to restart it is printed.`,
+DIRECTORY/n2.log, beside n2.pid. If a node exits, the command to restart it is printed.`,
 		Example: `  limitd local --proxy
   limitd local --shards 2
   limitd local --demo

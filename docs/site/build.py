@@ -1,6 +1,6 @@
 """Builds the manual as a site, in site/. Run it with `make docs`.
 
-The site has the layout of the repository. It holds the pages of docs/SUMMARY.md and every file that
+The site has the layout of the repository. It holds the pages of docs/README.md and every file that
 they lead to, so that it works offline. The Markdown is copied too, for llms.txt.
 """
 
@@ -14,7 +14,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 SITE = ROOT / "site"
-SUMMARY = Path("docs/SUMMARY.md")
+SUMMARY = Path("docs/README.md")
 LINK = re.compile(r"(?<=\]\()[^):# ]+(?=[#)])")  # the path of a relative link
 
 
@@ -46,7 +46,7 @@ def reachable(pages: list[Path]) -> list[Path]:
     found = list(pages)
     for path in found:  # the list grows meanwhile
         found.extend(child for child in dict.fromkeys(children(path)) if child not in found)
-    return [path for path in found if path != SUMMARY]
+    return found
 
 
 def site_link(page: Path, link: str) -> str:
@@ -95,7 +95,7 @@ def main() -> None:
             sys.exit(f"{SUMMARY} does not list {page.name}")
     paths = reachable(listed)
     pages = [path for path in paths if path.suffix == ".md"]
-    contents = LINK.sub(lambda m: str(target(SUMMARY, m[0])), read(SUMMARY))
+    contents = LINK.sub(lambda m: str(target(SUMMARY, m[0])), read(SUMMARY)).replace("\n## ", "\n# ")
     unlisted = "".join(f"  - [{title(page)}]({page})\n" for page in pages if page not in listed)
 
     with tempfile.TemporaryDirectory() as book:

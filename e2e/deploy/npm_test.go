@@ -25,7 +25,7 @@ func TestDeployWithNpm12(t *testing.T) {
 		npm --version | grep -q '^12[.]'
 		echo {} >package.json
 		`, distTool(t, "npm/node_modules/.bin"), filepath.Dir(node))
-	pages := framework.ReadText(t, "../../docs/node.md") + framework.ReadText(t, "../../docs/tutorial.md")
+	pages := framework.ReadText(t, "../../docs/node.md") + framework.ReadText(t, "../../docs/sdk-tutorial.md")
 	commands := regexp.MustCompile(`(?m)^ *npm (install|pack) .*`).FindAllString(pages, -1)
 	if len(commands) < 3 {
 		t.Fatalf("the manual installs with %q", commands)

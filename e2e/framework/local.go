@@ -27,9 +27,9 @@ func LocalPIDs(t *testing.T, text string) []int {
 }
 
 // StartLocal runs `limitd local` in dir, and waits until it reports that all nodes are ready.
-func StartLocal(t *testing.T, dir string, port, nodes int) *Process {
+func StartLocal(t *testing.T, dir string, port, nodes int, flags ...string) *Process {
 	t.Helper()
-	p := Launch(t, dir, "local", "local", "--dir", "lab", "--port", strconv.Itoa(port), "--nodes", strconv.Itoa(nodes))
+	p := Launch(t, dir, "local", append([]string{"local", "--dir", "lab", "--port", strconv.Itoa(port), "--nodes", strconv.Itoa(nodes)}, flags...)...)
 	Eventually(t, 60*time.Second, "limitd local says how to talk to it", func() bool {
 		if !p.Running() {
 			t.Fatalf("limitd local has ended:\n%s", p.Out)

@@ -15,13 +15,6 @@ import (
 	"limitd/e2e/framework"
 )
 
-func startLocalWith(t *testing.T, dir string, port int, flags ...string) *framework.Process {
-	args := append([]string{"local", "--nodes", "1", "--http-port", "0", "--port", strconv.Itoa(port)}, flags...)
-	p := framework.Launch(t, dir, "local", args...)
-	framework.Eventually(t, time.Minute, "limitd local is ready", func() bool { return !p.Running() || strings.Contains(p.Out.String(), "Ctrl-C") })
-	return p
-}
-
 func TestLocalProxy(t *testing.T) {
 	t.Parallel()
 	proxy, dir := framework.ReserveLocal(t, 2), t.TempDir()
@@ -29,7 +22,7 @@ func TestLocalProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := startLocalWith(t, dir, proxy+1, "--proxy")
+	p := framework.StartLocal(t, dir, proxy+1, 1, "--proxy")
 	if !strings.Contains(p.Out.String(), "Running without the proxy") {
 		t.Error("the taken port is not reported")
 	}
@@ -37,7 +30,7 @@ func TestLocalProxy(t *testing.T) {
 	taken.Close()
 	p.Cmd.Process.Signal(syscall.SIGTERM)
 	p.Wait(time.Minute)
-	startLocalWith(t, dir, proxy+1, "--proxy")
+	framework.StartLocal(t, dir, proxy+1, 1, "--proxy")
 	framework.WantReply(t, framework.Dial(t, framework.Addr(proxy)), "2", "INCR", "n")
 }
 
@@ -45,7 +38,7 @@ func TestLocalShardsKeepTheirCounts(t *testing.T) {
 	t.Parallel()
 	proxy, dir := framework.ReserveLocal(t, 32), t.TempDir()
 	for run, shards := range []int{2, 3} {
-		p := startLocalWith(t, dir, proxy+1, "--shards", strconv.Itoa(shards))
+		p := framework.StartLocal(t, dir, proxy+1, 1, "--shards", strconv.Itoa(shards))
 		c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{framework.Addr(proxy)}})
 		for _, key := range []string{"a", "b", "c"} {
 			if n, err := c.Incr(t.Context(), key).Result(); int(n) != run+1 {

@@ -17,14 +17,13 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-// TestTutorialKeepsACount follows the first part of docs/tutorial.md, with other ports.
+// TestTutorialKeepsACount follows the first part of docs/tutorial.md, with other ports. It runs alone,
+// because on a busy machine an election can outlast the proxy's timeout.
 func TestTutorialKeepsACount(t *testing.T) {
-	t.Parallel()
 	bin := filepath.Dir(testenv.Program(t, "redis-cli"))
-	dir, port := t.TempDir(), framework.ReserveLocal(t, 4)
-	proxy := framework.Addr(framework.ReservePorts(t, 1)[0])
-	// On a busy machine, an election can outlast the proxy's default timeout.
-	adapt := strings.NewReplacer("limitd proxy ", "limitd proxy --timeout 20s --listen "+proxy+" ", "6380", framework.PortOf(proxy),
+	dir, port := t.TempDir(), framework.ReserveLocal(t, 5)+1
+	proxy := framework.Addr(port - 1)
+	adapt := strings.NewReplacer("6380", framework.PortOf(proxy),
 		"6381", strconv.Itoa(port), "6382", strconv.Itoa(port+1), "6383", strconv.Itoa(port+2), "6384", strconv.Itoa(port+3),
 		"7384", strconv.Itoa(port+1003), "limitd-local", "lab")
 	page := adapt.Replace(framework.ReadText(t, "../../docs/tutorial.md"))
@@ -47,8 +46,7 @@ func TestTutorialKeepsACount(t *testing.T) {
 		}
 	}
 
-	local := framework.StartLocal(t, dir, port, 3)
-	framework.LaunchProgram(t, "sh", nil, dir, "proxy", "-c", "exec "+strings.TrimSuffix(indented(2), "&"))
+	local := framework.StartLocal(t, dir, port, 3, "--proxy")
 	framework.AwaitReady(t, proxy)
 	ask(step(2))
 	fourth := framework.LaunchProgram(t, "sh", nil, dir, "n4", "-c", "exec "+indented(3))
@@ -75,6 +73,21 @@ func TestTutorialKeepsACount(t *testing.T) {
 		t.Fatal(err)
 	}
 	local.Wait(30 * time.Second)
-	framework.StartLocal(t, dir, port, 3)
+	framework.StartLocal(t, dir, port, 3, "--proxy")
 	ask(step(6))
+}
+
+// TestReadmeWorksAsPasted runs the README's first commands, with other ports and the binary that is already built.
+func TestReadmeWorksAsPasted(t *testing.T) {
+	testenv.Program(t, "redis-cli")
+	port := framework.ReserveLocal(t, 4)
+	blocks := regexp.MustCompile("(?s)```sh\nmake -s build\n(.*?)```\n\n```text\n(.*?)```").FindStringSubmatch(framework.ReadText(t, "../../README.md"))
+	script := strings.NewReplacer("bin/limitd", framework.Binary, "6380", strconv.Itoa(port), "--proxy", fmt.Sprint("--proxy --port ", port+1)).Replace(blocks[1])
+	script = "trap 'kill $! 2>/dev/null' EXIT\n" + script + "wait"
+	shell := framework.LaunchProgram(t, "sh", []string{"LIMITD_ADDR=" + framework.Addr(port)}, t.TempDir(), "README", "-ec", script)
+	shell.Wait(2 * time.Minute)
+	want := strings.NewReplacer("43200", `43\d{3}`, "86400", `86\d{3}`).Replace(blocks[2]) // seconds may pass
+	if !regexp.MustCompile("^" + want + "$").MatchString(shell.Out.String()) {
+		t.Errorf("want:\n%s", blocks[2])
+	}
 }

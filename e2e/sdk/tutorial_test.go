@@ -17,7 +17,7 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-// TestSDKTutorial follows docs/tutorial.md in each language, with other ports.
+// TestSDKTutorial follows docs/sdk-tutorial.md in each language, with other ports.
 func TestSDKTutorial(t *testing.T) {
 	t.Parallel()
 	c := framework.NewCluster(t, 3, framework.PatientLimits)
@@ -34,7 +34,7 @@ func TestSDKTutorial(t *testing.T) {
 
 	apps := map[string]string{}
 	for _, language := range []string{"Python", "Node", "Go"} {
-		_, section, _ := strings.Cut(framework.ReadText(t, "../../docs/tutorial.md"), "\n### "+language+"\n")
+		_, section, _ := strings.Cut(framework.ReadText(t, "../../docs/sdk-tutorial.md"), "\n## "+language+"\n")
 		m := regexp.MustCompile("(?s)Save this as `(.+?)`:\n\n```\\w+\n(.*?)```.*?```sh\n(.*?)```").FindStringSubmatch(section)
 		if m == nil {
 			t.Fatalf("the tutorial has no %s", language)

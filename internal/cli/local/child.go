@@ -51,13 +51,16 @@ func (c *child) start(self string, exited chan<- *child) error {
 	alive, died := context.WithCancel(context.Background())
 	c.cmd, c.alive = cmd, alive
 	c.lastPID.Store(int64(cmd.Process.Pid))
+	pidFile := strings.TrimSuffix(c.log, ".log") + ".pid"
+	err = os.WriteFile(pidFile, fmt.Appendln(nil, cmd.Process.Pid), 0o600)
 	go func() {
 		cmd.Wait() // the state it leaves tells more than its error
+		os.Remove(pidFile)
 		died()
 		release()
 		exited <- c
 	}()
-	return nil
+	return err
 }
 
 func (c *child) args(file string) []string {
