@@ -1,4 +1,4 @@
-// Package check decides whether a fault-test run kept limitd's guarantees (docs/promises.md). It
+// Package check decides whether a fault-test run kept limitd's guarantees (jepsen/SPECIFICATION.md). It
 // reads only the run's files. It does not know which binary ran or whether a defect was planted.
 //
 // [Run] loads the files, joins them into one value, the evidence, and gives that to each checker.

@@ -1,6 +1,6 @@
 // Package regional checks guarantee P9 on three voters and two non-voters, in the simulation and
 // on real processes. It has the clients, the faults and the checkers, which are written from
-// docs/promises.md and share no code with the engine.
+// jepsen/SPECIFICATION.md and share no code with the engine.
 package regional
 
 import (

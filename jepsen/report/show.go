@@ -78,7 +78,7 @@ func duration(ns int64) string {
 	return d.String()
 }
 
-// promises, in one line each. docs/promises.md has all of it.
+// promises, in one line each. jepsen/SPECIFICATION.md has all of it.
 var promises = map[string]string{
 	"all": "every promise rests on it",
 

@@ -1,5 +1,5 @@
 // Package regional lets a non-voter admit the checks of regional policies without a round trip
-// to the leader. docs/promises.md states by how much a limit can then be exceeded.
+// to the leader. jepsen/SPECIFICATION.md states by how much a limit can then be exceeded.
 //
 // The node decides in the read-only pass that answers denials, on its replica, with its own
 // unconfirmed units added to the cost. It then queues a report, which package limiter sends to

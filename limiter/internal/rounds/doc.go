@@ -58,7 +58,7 @@
 //
 // The round is proposed sooner if a call has to wait for it. That is a synchronous call, which
 // comes through the queue, or an asynchronous one that has reached a bound of guarantee P8 in
-// docs/promises.md. The next round opens at once, above the one in flight. If the entry in flight
+// jepsen/SPECIFICATION.md. The next round opens at once, above the one in flight. If the entry in flight
 // fails, the open round is discarded too. Package txn explains how one round reads through another.
 //
 //   - The loop keeps the proposal lock until no round is open, so no other entry can come between
