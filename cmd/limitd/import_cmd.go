@@ -60,6 +60,10 @@ each library, docs/migrate-reference.md.`,
 			if o.DB < 0 || o.DB > 15 {
 				return fmt.Errorf("limitd has the databases 0 to 15, not %d; choose one with --db", o.DB)
 			}
+			c.Client, err = c.Settle(cmd.Context())
+			if err != nil {
+				return err
+			}
 			o.Fence, err = mirrorctl.ImportFence(cmd.Context(), o.Source, c.Client)
 			if err != nil {
 				return err

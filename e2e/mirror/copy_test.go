@@ -5,6 +5,7 @@ package mirror
 import (
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -72,4 +73,17 @@ func TestTwentyThousandExactKeys(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each connection that tried the silent node first would wait for as long as the whole pause.
+func TestSwitchPassesASilentFirstNode(t *testing.T) {
+	s := startSite(t, redisServer, 3)
+	s.cluster.MakeLeader(s.cluster.Nodes[1])
+	s.cluster.Nodes[0].Cmd.Process.Signal(syscall.SIGSTOP)
+	proxy := s.startProxy()
+	framework.WantReply(t, s.redis.client, "OK", "MSET", "imported", 1, "exact", 2)
+	s.run(0, "import redis URL --match imported")
+	s.await(0, "", "mirror switch URL limitd --force --exact exact")
+	awaitAnswering(t, "limitd", proxy)
+	framework.WantReply(t, proxy.client, "[1 2]", "MGET", "imported", "exact")
 }

@@ -127,6 +127,7 @@ func Redact(text string) string { return userInfo.ReplaceAllString(text, "://***
 func (c Client) At(host string) Client {
 	c.host = host
 	c.name = ""
+	c.preferred = nil
 	return c
 }
 

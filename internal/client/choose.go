@@ -37,6 +37,9 @@ func (c Client) withSession(ctx context.Context, use func(*session) error) error
 	if len(all) == 1 {
 		return v.only(ctx, all[0])
 	}
+	if c.preferred != nil {
+		all = slices.Insert(all, 0, *c.preferred)
+	}
 	return v.best(ctx, all)
 }
 

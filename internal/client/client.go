@@ -60,6 +60,18 @@ type Client struct {
 
 	host string // see At
 	name string // see endpoint
+
+	preferred *endpoint // see Settle
+}
+
+// Settle returns a client that first tries the node that it would choose now. A series of calls then
+// waits only once for a silent node.
+func (c Client) Settle(ctx context.Context) (Client, error) {
+	err := c.withSession(ctx, func(s *session) error {
+		c.preferred = &s.endpoint
+		return nil
+	})
+	return c, err
 }
 
 // Call sends one command and returns its reply. It moves to the next address only if the
@@ -74,7 +86,7 @@ func (c Client) Call(ctx context.Context, timeout time.Duration, args ...any) (r
 
 // session is one connection. It is never reopened.
 type session struct {
-	host  string
+	endpoint
 	conn  net.Conn
 	redis *redis.Client
 
@@ -103,7 +115,7 @@ func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error)
 	if err != nil {
 		return nil, fmt.Errorf("%w to %s: %w", ErrConnect, e.host, osutil.Cause(err))
 	}
-	s := &session{host: e.host, conn: conn}
+	s := &session{endpoint: e, conn: conn}
 	s.redis = redis.NewClient(&redis.Options{
 		Addr:            e.host,
 		Dialer:          func(context.Context, string, string) (net.Conn, error) { return &firstReply{Conn: conn}, nil },

@@ -46,6 +46,7 @@ func (r *Result) warn(format string, args ...any) {
 // ToLimitd makes limitd answer. The one step that decides is limitd's own write of the switch. Before it, the
 // pause expires by itself, and after it, the proxies learn the result from their probes.
 func (s *Stores) ToLimitd(ctx context.Context, o Options) (*Result, error) {
+	s.limitd, _ = s.limitd.Settle(ctx) // Status reports the error
 	report, err := s.Status(ctx)
 	if err != nil {
 		return nil, err
