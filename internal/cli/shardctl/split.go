@@ -15,7 +15,7 @@ const (
 	MaxPause = 2 * time.Second
 	// openPorts is how long the proxies get to open the new shard's port and connect to its nodes.
 	openPorts = 1500 * time.Millisecond
-	// retryFor is how long a split goes on after errors that a failover can cause.
+	// retryFor is how long a step of a split is repeated after errors that a failover can cause.
 	retryFor = 30 * time.Second
 )
 
@@ -45,8 +45,9 @@ func (s *Split) Run(ctx context.Context, c *Cluster) error {
 	}
 	var giveUp time.Time
 	for reason := ""; ; time.Sleep(50 * time.Millisecond) {
+		step := s.Map.Step
 		err := s.attempt(ctx, own)
-		if giveUp.IsZero() {
+		if giveUp.IsZero() || s.Map.Step != step {
 			giveUp = time.Now().Add(retryFor)
 		}
 		if !errors.As(err, new(transient)) || time.Now().After(giveUp) || ctx.Err() != nil {
@@ -68,6 +69,9 @@ func (s *Split) attempt(ctx context.Context, own *shards.State) error {
 		return errNotSharded
 	}
 	s.Map = first.State.Map
+	if s.Map.Find(own.Shards[own.Self].Cluster) != own.Self {
+		return errors.New("--addr: the current map does not name that cluster; see limitd shard list")
+	}
 	err = s.begin(ctx, own.Self)
 	for err == nil && s.Map.Step != shards.Done {
 		switch s.Map.Step {
@@ -108,10 +112,12 @@ func (s *Split) begin(ctx context.Context, source int) error {
 	switch {
 	case unfinished && m.Source == source && replaces:
 		next.Shards = next.Shards[:m.Last()]
-		return s.addShard(ctx, next, m.Shards[m.Last()].Slots)
+		return s.addShard(ctx, next, m.Shards[m.Last()])
 	case unfinished && m.Source == source && existing == m.Last():
 		s.Progress("continuing at the step %q", m.Step)
 		return s.commit(ctx, next) // an earlier command that still runs now fails
+	case m.Step == shards.Serving && s.Lost != "":
+		return errors.New("--lost: the new shard may have served its keys, so recover or restore it, and run limitd shard repair")
 	case unfinished:
 		return errors.New("another split is unfinished")
 	case existing > source && m.Shards[existing].Slots.Start == m.Shards[source].Slots.End:
@@ -128,14 +134,14 @@ func (s *Split) begin(ctx context.Context, source int) error {
 		return err
 	}
 	next.Step, next.Source = shards.Planned, source
-	return s.addShard(ctx, next, shards.Range{})
+	return s.addShard(ctx, next, shards.Shard{})
 }
 
-// addShard starts the new cluster, and commits a map with it as the last shard.
-func (s *Split) addShard(ctx context.Context, next shards.Map, slots shards.Range) error {
+// addShard starts the new cluster, and commits a map with it as the last shard. It gets the slots of lost, which may be zero.
+func (s *Split) addShard(ctx context.Context, next shards.Map, lost shards.Shard) error {
 	s.Progress("1/5 checking the new nodes")
 	source := next.Shards[next.Source].Addr
-	cluster, err := s.c.startCluster(ctx, source, s.To)
+	fresh, err := s.c.startCluster(ctx, source, s.To, lost.Cluster)
 	if err == nil && s.Map.Step == shards.Done {
 		err = s.estimate(ctx, source)
 	}
@@ -143,7 +149,12 @@ func (s *Split) addShard(ctx context.Context, next shards.Map, slots shards.Rang
 		return err
 	}
 	s.Progress("2/5 adding shard %d to the map", len(next.Shards))
-	next.Shards = append(next.Shards, shards.Shard{Addr: s.To, Cluster: cluster, Slots: slots})
+	next.Shards = append(next.Shards, shards.Shard{Addr: s.To, Cluster: fresh.Cluster, Slots: lost.Slots})
+	if fresh.State == nil {
+		if err := s.c.claim(ctx, next); err != nil {
+			return err
+		}
+	}
 	return s.commit(ctx, next)
 }
 

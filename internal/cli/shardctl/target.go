@@ -18,38 +18,59 @@ const (
 	maxLag  = 500 * time.Millisecond
 )
 
-// startCluster has empty nodes form a cluster on the source's clock, unless they have. It returns that
-// cluster's name if it can be a shard.
-func (c *Cluster) startCluster(ctx context.Context, source, to string) (string, error) {
+// startCluster has empty nodes form a cluster on the source's clock, unless they have. It fails if that cluster
+// cannot be a shard. resumed names the new cluster of an unfinished split, which has passed those checks.
+func (c *Cluster) startCluster(ctx context.Context, source, to, resumed string) (fresh shards.Info, _ error) {
 	if _, err := c.call(ctx, to, "PING"); err != nil { // connects before the clock is read
-		return "", err
+		return fresh, err
 	}
 	old, err := c.info(ctx, source)
 	if err != nil {
-		return "", err
+		return fresh, err
 	}
 	if _, err := c.call(ctx, to, "RL.CLUSTER", "INIT", "TIME", old.Now); err != nil {
-		return "", err
+		return fresh, err
 	}
 	var infos [3]shards.Info
 	for i, addr := range []string{source, to, source} {
 		infos[i], err = c.info(ctx, addr)
 		if err != nil {
-			return "", err
+			return fresh, err
 		}
 	}
-	fresh := infos[1]
+	fresh = infos[1]
+	if fresh.Cluster == resumed {
+		return fresh, nil
+	}
 	if err := checkTarget(infos[0], fresh, infos[2].Now); err != nil {
-		return "", fmt.Errorf("--to %s: %w", to, err)
+		return fresh, fmt.Errorf("--to %s: %w", to, err)
 	}
 	_, err = c.call(ctx, to, "RL.CLUSTER", "CALENDAR", old.Offset/1e6)
-	return fresh.Cluster, err
+	return fresh, err
+}
+
+// claimVersion marks a map that shard 0 has not committed. Every committed map with two shards is later.
+const claimVersion = 1
+
+// claim stops a new cluster from serving keys, before the proxies learn of it. Without a map, it would serve them all.
+// If the split is then never recorded, another can use the cluster.
+func (c *Cluster) claim(ctx context.Context, m shards.Map) error {
+	m.Version = claimVersion
+	return c.set(ctx, &m, m.Last(), 0)
+}
+
+// isUnused reports whether a cluster is empty, and at most claimed for the source's map.
+func isUnused(source, fresh shards.Info) bool {
+	if s := fresh.State; s != nil {
+		return s.Version == claimVersion && s.Arriving(s.Self) && source.State != nil && s.ID == source.State.ID
+	}
+	return fresh.Keys == 0 && fresh.Obstacle == ""
 }
 
 // checkTarget compares a cluster with the source, whose time was later when it had answered.
 func checkTarget(source, fresh shards.Info, later int64) error {
 	switch {
-	case fresh.State != nil || fresh.Keys > 0 || fresh.Obstacle != "":
+	case !isUnused(source, fresh):
 		return errors.New("that cluster is in use; give empty nodes")
 	case fresh.Users != source.Users:
 		return errors.New("its users, passwords or permissions differ from the source's, so clients could not use it")
