@@ -7,6 +7,10 @@ import (
 	"strings"
 )
 
+// Bounds and rounding. A limit has at most 128 characters and 10⁹ units per second. Its period is a
+// whole number of milliseconds, and its bucket must refill within 146 years. The time per unit is
+// rounded up to a nanosecond, so rounding never admits more.
+
 // MaxExpr is the longest limit expression, in bytes.
 const MaxExpr = 128
 

@@ -7,6 +7,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// Which calls share a write. Charges that begin at the same moment, under the same policy or none,
+// are sent together, up to 64 in one write. They are also answered together, so under asynchronous
+// durability all of them wait for the commit if one has to. Holds, retries, waiting calls and calls
+// without an ID are sent alone.
+
 // Charges that begin at the same moment go to the node in one write, which it decides and replicates
 // together. A batch never waits for another one or for a timer: its first call lets the goroutines that
 // are ready to run add theirs, and then sends it on a connection of the pool.

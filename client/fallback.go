@@ -11,6 +11,16 @@ import (
 	"time"
 )
 
+// Rules of the fallback in all SDKs:
+//
+//   - A new client with a password or TLS waits up to 1.5 s for its connection before it falls
+//     back, so that a wrong password or certificate is not taken for an outage. If that node turns
+//     out to be dead, the call can fall back before another node has been tried.
+//   - A call that may wait for admission and has no fallback always gets its whole timeout. To ride
+//     out longer outages with other calls too, raise the timeout.
+//   - Under a policy, a provider's pause covers the process's calls with the same fallback key, or
+//     else with the same attributes.
+
 const maxLocalKeys = 100_000
 
 // LocalLimit is a token bucket for each key in this process's memory, for Request.Fallback.

@@ -7,6 +7,10 @@ import (
 	"time"
 )
 
+// In two cases the SDKs fall back to pipelining, and more checks then go to the leader: for a
+// policy whose checks keep all lanes busy, and for 10 s after the node has refused a
+// connection.
+
 const (
 	maxLanes    = 64
 	maxLaneWait = 500 * time.Millisecond

@@ -7,6 +7,15 @@ import (
 	"time"
 )
 
+// When the client moves to another node:
+//
+//   - The client does not move to a leader that answers over 200 ms more slowly than its current
+//     node. It resolves names in the background, so a silent name server delays new connections but
+//     does not prevent them.
+//   - If the leader goes silent, the client moves as soon as another node names a new one. It waits
+//     for AttemptTimeout on a silent follower, on a leader that it has not yet recognised, and with
+//     DisableFollowLeader.
+
 // refreshInterval is how often a client that is in use asks a node about the cluster.
 const refreshInterval = time.Second
 

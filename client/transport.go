@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// A successful response pauses nothing, even if it says that no requests are left. Providers round
+// such a wait up to a second, so following it would slow a fast limit to one request a second.
+
 // Backoff is how long to wait after try number n, counted from 0, was refused: retryAfter plus a
 // random time of up to 2^n seconds, at most a minute. It is never earlier than the server asked.
 func Backoff(n int, retryAfter time.Duration) time.Duration {

@@ -10,6 +10,11 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// Which calls queue, and which poll. With MaxWait, up to 1,000 calls of a client queue at the
+// leader. Further calls poll, and so do leased calls. A denial that has recorded its cost, as under
+// charge = "always", ends the wait. With DisableAutoID, calls without a hold always poll. The
+// client then cannot recognise such a denial, so every try is charged.
+
 // A call waits at the leader, with WAIT, so that waiters are served in order. It has a connection to
 // itself, which is closed to end the wait. Meanwhile the client keeps asking the node whether it leads.
 

@@ -14,6 +14,11 @@ import (
 	"limitd/cluster/internal/datadir"
 )
 
+// A successor that hangs. Unless its disk has stalled, the leader first checks that the successor
+// answers, and keeps serving meanwhile. A transfer to a hung node fails after one raft.heartbeat.
+// If the successor hangs during the transfer, the leader resumes after half a raft.heartbeat, or
+// after raft.election if the successor had accepted.
+
 // transfers moves leadership to another voter (Raft thesis, 3.10).
 //
 // It does not use Raft's LeadershipTransfer, which rejects writes until its last request to

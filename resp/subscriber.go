@@ -8,6 +8,14 @@ import (
 	"limitd/internal/base/pubsub"
 )
 
+// Bounds of a subscriber:
+//
+//   - A subscription takes 512 bytes plus the length of its name. Each connection has 68 KiB for
+//     subscriptions. Connections that need more share half of resp.max_buffers. A connection can
+//     have 128 patterns, of 4,096 bytes together.
+//   - A subscriber is disconnected after resp.write_timeout, or when about twice resp.output_buffer
+//     is unread.
+
 var errSlowSubscriber = errors.New("a subscriber's unread messages exceed resp.output_buffer or resp.max_buffers")
 
 // inbox holds the messages of a subscriber until a goroutine, which lives as long as there are

@@ -38,7 +38,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A shard waits for limitd shard split or repair. Run limitd shard list.
-          runbook_url: docs/shards.md#if-a-split-stops
+          runbook_url: docs/troubleshooting.md#a-shard-is-blocked
       - alert: LimitdUnavailable
         expr: max by (namespace, job) (limitd_ready or up{job=~".*limitd.*",job!~".*limitd-proxy.*"} * 0) == 0
         for: 1m

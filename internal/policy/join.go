@@ -10,6 +10,9 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 )
 
+// What a merge keeps. Merged files are stored as one sorted document. Comments are kept, except
+// those after a file's last setting.
+
 // TOML files cannot simply be concatenated: two of them may have [lists], and a key at the top
 // of one would fall under the last header of another. So each file is cut into its statements,
 // which are written out again by policy and list, with their comments.

@@ -10,6 +10,10 @@ import (
 	"limitd/internal/config"
 )
 
+// Expiry. From 14 days before a certificate expires, the node logs the TLS certificate expires soon
+// once a day. After it has expired, the node logs an error instead. A node can start with an
+// expired certificate for clients, but not for peers.
+
 // certPoll is the interval at which certificate files are read. Unlike inotify, reading works
 // through swapped symbolic links and on every file system.
 const certPoll = 5 * time.Second

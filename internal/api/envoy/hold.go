@@ -19,6 +19,10 @@ import (
 	"limitd/limiter"
 )
 
+// A hang-up during the check. If a client hangs up during its check, limitd abandons the hold. But
+// if limitd has answered before it learns of that, Envoy never reads the hold's name, and the hold
+// is never settled.
+
 // Envoy calls twice for a hold. The first call reserves, and returns the hold's name as dynamic
 // metadata. The second comes when the stream is done, and settles. These entries tell the calls apart.
 const (

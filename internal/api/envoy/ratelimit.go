@@ -27,6 +27,10 @@ import (
 	"limitd/limiter"
 )
 
+// Costs that are always recorded. Costs under always and force are recorded even if another
+// descriptor is denied. If Envoy sends a limit override in a descriptor that meets such a rule, the
+// override is charged as always too.
+
 // ShouldRateLimit checks the descriptors under the policy that the domain names, or settles a hold.
 func (s *Server) ShouldRateLimit(ctx context.Context, q *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	u, err := s.authenticate(ctx)

@@ -7,6 +7,9 @@ import (
 	"limitd/internal/policy"
 )
 
+// Which files are access logs. CSV and JSON count as an access log if they have an address and a
+// method, host or path. --gateway=false passes the columns on as written, as an application would.
+
 // queryNames are what loggers call a query, and targetNames a path with its query; normalised, best first.
 var (
 	queryNames  = strings.Fields("query querystring args csuriquery")

@@ -7,6 +7,8 @@ import (
 	"strings"
 )
 
+// A difference from Redis. Floats have the range of a double, and a score of -0 is stored as 0.
+
 // Is reports whether an argument is the lower-case keyword, in any case.
 func Is(arg []byte, keyword string) bool {
 	return len(arg) == len(keyword) && strings.EqualFold(string(arg), keyword)

@@ -10,6 +10,18 @@ import (
 	"limitd/limiter/internal/state"
 )
 
+// How a commit is billed:
+//
+//   - A hold is charged to the period in which it is committed, under the limits and the bill that
+//     admitted it. It spends credits if its rule was enforced at admission, and is billed even if
+//     keep has been removed since.
+//   - Holds outlive a revoked or expired grant, and their commits are charged in full, even past
+//     the limit, unless you cancel them.
+//   - Both apply to each calendar limit in force, and notify_left also to the limit that credits
+//     add to. A limit that a nonzero override has replaced raises no events. A hold raises events
+//     when it is committed, by its rule's settings at that time, and none if the rule has been
+//     renamed or removed.
+
 // commit ends a hold, charges its claims, and notes that in the check that made it.
 func (hs *Holds) commit(h *storedHold, q *call.Hold) error {
 	q.Late = h.Until <= hs.tx.Now

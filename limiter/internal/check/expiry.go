@@ -10,6 +10,15 @@ import (
 	"limitd/limiter/internal/record"
 )
 
+// When an expired hold is charged:
+//
+//   - A new leader waits 10 s before it charges, so that settlements that were queued during an
+//     outage can arrive.
+//   - A hold keeps the on_expiry that it was made under. It is charged once, to the period that is
+//     open when the leader charges it.
+//   - To refund such a charge, the check needs an ID that is still stored by then. Give it an IDTTL
+//     longer than the hold's ttl plus limits.id_ttl.
+
 // A hold under on_expiry = "charge" is stored until it is settled. It is due when any other hold would
 // be forgotten, IDTTL after its expiry. The leader looks for due holds outside its rounds. A command
 // then judges each again, charges it and forgets it. So a later commit or retry is answered as it would be

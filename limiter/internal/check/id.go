@@ -9,6 +9,9 @@ import (
 	"limitd/limiter/internal/record"
 )
 
+// Repeats of a check with a hold. Under keep or refunds, repeating a live hold with another ID is
+// an error. A refund ends the hold and forgets its name, so a later commit is an error.
+
 var errLapsed = &call.Error{
 	Status: call.HoldTaken,
 	Text:   "ERR this ID may have been billed, and its hold has ended without a commit; nothing was reserved. Give the next attempt its own ID",

@@ -8,6 +8,11 @@ import (
 	"limitd/limiter/internal/state"
 )
 
+// What a purge does to the feed. The matching events keep their ID, type, time and value, and lose
+// their key, note and detail, even if a webhook has not sent them yet. That includes the events of
+// bans under all policies, if you name a caller but no rule and have access to all policies. The
+// purge's own event has your note but no key.
+
 // Slots is the number of slots of all rings.
 const Slots = record.Classes * Kept
 

@@ -14,6 +14,11 @@ import (
 	"limitd/limiter/internal/state"
 )
 
+// Which totals an adjustment changes. Without bill, it changes a total for each calendar limit of
+// the caller's last tier, such as both the day's and the month's. If the date has only totals of an
+// earlier tier, it changes those instead. For a caller who moved from a daily plan to a monthly one
+// in April, an adjustment for 10 March changes the daily total.
+
 // Adjustment changes a caller's totals, and none of their counters or credits.
 type Adjustment struct {
 	Rule  *policy.Rule

@@ -10,6 +10,13 @@ import (
 	"limitd/limiter/internal/state"
 )
 
+// Invariants of credits:
+//
+//   - A unit is paid by the allowance or by a grant, never by both. Each granted unit is spent,
+//     left, expired or revoked.
+//   - A forced cost, or a commit above its hold, uses up the credits and then exceeds the limit.
+//     Later grants do not pay for that excess.
+
 // Grant is a [record.Grant] with what its subkey and the table say about it. It is stored
 // under the key of its counter.
 type Grant struct {

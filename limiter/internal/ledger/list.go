@@ -11,6 +11,15 @@ import (
 	"limitd/limiter/internal/record"
 )
 
+// Rare rows of a listing:
+//
+//   - used includes credits_used. It shows the total instead of a counter where the rule is not
+//     enforced, or the caller has no limit with the total's period.
+//   - With bill = "month", a daily limit has no total, so its row shows the counter in every mode.
+//     That row can lack credits that were spent under another limit, such as an override. The
+//     monthly total has them all.
+//   - A budget is listed under its first enforced rule, unless you name another.
+
 // Series is the totals of a key under one limit, in the order of their periods.
 type Series struct {
 	Limit  []byte // its subkey

@@ -11,6 +11,10 @@ import (
 	"limitd/limiter/internal/state"
 )
 
+// Rare effects of a purge. A purged charge cannot be refunded. A purge also forgets when the
+// caller's periods ended. If their billing day has changed, the next period can overlap a purged
+// one, or be short.
+
 // Purge selects records to remove. It runs in bounded steps.
 type Purge struct {
 	Selects func(key []byte) bool

@@ -10,6 +10,21 @@ import (
 	"limitd/limiter/internal/state"
 )
 
+// Totals after a change of the rule, and of a budget:
+//
+//   - If you then add bill = "month", the open monthly total continues. The daily totals stop
+//     growing but stay, and policy apply warns that they may overlap the monthly ones. They can no
+//     longer be adjusted for a day that a monthly total covers.
+//   - Suppose that a rule allows fixed:1000/month, and a caller uses 300 units under an unlimited
+//     override. The monthly limit keeps counting, so 700 are left when the override ends. Under an
+//     override with another period, such as fixed:500/day, it keeps counting only if the rule has
+//     keep or notify. It does not count units that credits pay for.
+//   - The rules of a budget share their totals. Trying out a rule does not bill a call twice: if an
+//     enforced rule and a shadow rule both apply to a call of 10 units, the total grows by 10. The
+//     same holds for two shadow or flag rules with the same cost, and for keys outside a rollout.
+//   - A rule that is not enforced does not replace the limit and capacity that an enforced rule has
+//     recorded for the period.
+
 // Total is a [record.Total] with its expiry, which is 0 until it is stored.
 type Total struct {
 	record.Total

@@ -9,6 +9,10 @@ import { denial, failure, type HeaderValues, limitHeaders, moreIn, type Refusal,
 import { type Settle, Ticket } from "./settle.js";
 import { MAX_MS, sleep } from "./time.js";
 
+// A limit of nesting. If you nest protect inside limitd.hono, a reported outcome misses the outer
+// hold when something between them replaces the Request. app.mount does that, and so does bodyLimit
+// for a chunked body. Use one kind of middleware there.
+
 /** Says what a request is charged to. */
 export type Describe<Args extends unknown[]> = (...args: Args) => Call | Promise<Call>;
 

@@ -3,6 +3,14 @@ import { LimitdError } from "./errors.js";
 import type { NodeReadable } from "./node.js";
 import { now, sleep, within } from "./time.js";
 
+// Rare ends of a stream:
+//
+//   - Consume each item within ttlMs, or the stream counts as unread. Time spent waiting for the
+//     source does not count.
+//   - pipeline notices a hang-up only at the next item, so give the call a signal too.
+//   - A source whose first read fails charges nothing, unless there was a report or the failure is
+//     a cancellation.
+
 /** Why a stream ends. */
 export type Ending = { kind: "done" } | { kind: "stopped" } | { kind: "failed" | "interrupted"; error: unknown };
 

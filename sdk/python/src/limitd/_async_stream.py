@@ -13,6 +13,12 @@ from ._errors import Error, InvalidCall
 from ._hold import HoldState
 from ._stream import BaseTie
 
+# When a stream ends, the SDK closes its source and then commits. If the source hangs, it commits:
+#
+#   - for an async source, after 10 s, or 5 s if the client is closing;
+#   - for a plain source whose stream nobody reads, at the first renewal after 10 s;
+#   - for a plain source whose hold is lost, within 30 s.
+
 T = TypeVar("T")
 
 

@@ -15,6 +15,14 @@ from ._hold import HoldState
 from ._settings import Log
 from ._threads import run
 
+# What the adapters cannot see:
+#
+#   - Django's decorator sees the view's status, before any middleware.
+#   - A BaseHTTPMiddleware inside the limit can make a broken stream look complete.
+#   - Under WSGI, a hang-up outside a stream is noticed only with Gunicorn or Werkzeug without TLS.
+#   - Under ASGI, Django hides a hang-up from a sync view and from a stream that never awaits, so
+#     settle decides by the status, as if the client had stayed.
+
 HOLD = "limitd.hold"  # in a WSGI environ or an ASGI scope
 Settle = Callable[[int], str]
 

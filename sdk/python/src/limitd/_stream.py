@@ -15,6 +15,9 @@ from ._errors import Closed, Error, InvalidCall
 from ._hold import HoldState
 from ._threads import run
 
+# How a stream ends. An explicit commit or cancel frees the permit at once, and does not stop the
+# stream.
+
 T = TypeVar("T")
 
 
