@@ -56,3 +56,18 @@ func TestWrongJoinFlagsAreRefusedBeforeAnythingIsWritten(t *testing.T) {
 		}
 	}
 }
+
+func TestServeWarnsOfAnEmptyFile(t *testing.T) {
+	for text, empty := range map[string]bool{"": true, "\n# nothing\n": true, "log.level = 'info'": false} {
+		dir := t.TempDir()
+		file := filepath.Join(dir, "cluster.toml")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out bytes.Buffer
+		code := run(t.Context(), []string{"serve", "--check", "--node", "n1", "--config", file, "--data-dir", dir}, &out, &out)
+		if code != exitOK || strings.Contains(out.String(), file+" is empty") != empty {
+			t.Errorf("%q: exit code %d, and %q", text, code, &out)
+		}
+	}
+}

@@ -27,8 +27,8 @@ type Config struct {
 	Log             Log       `toml:"log"`
 	Process         Process   `toml:"process"`
 
-	fetched    []string // the default user's passwords from files or LIMITD_PASSWORDS
-	overridden []string // warnings about variables
+	fetched  []string // the default user's passwords from files or LIMITD_PASSWORDS
+	warnings []string // about the file and the variables
 }
 
 // Cluster names the cluster.

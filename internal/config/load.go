@@ -44,6 +44,9 @@ func decode(file string, doc []byte) (Config, map[string]int, error) {
 	if err := dec.Decode(&c); err != nil {
 		return Config{}, nil, decodeErrors(file, doc, lines, err)
 	}
+	if len(lines) == 0 { // as after a template that failed to render
+		c.warnings = append(c.warnings, "the configuration file "+file+" is empty, so it sets no nodes and no password")
+	}
 	for i := range c.Nodes {
 		if c.Nodes[i].Data == "" {
 			c.Nodes[i].Data = filepath.Join("limitd-data", c.Nodes[i].ID)

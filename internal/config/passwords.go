@@ -64,5 +64,5 @@ func (c *Config) Warnings() (list []string) {
 			list = append(list, fmt.Sprintf(text, "a password of user "+u.Name, "password_env or passwords_file"))
 		}
 	}
-	return append(list, c.overridden...)
+	return append(list, c.warnings...)
 }

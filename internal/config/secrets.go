@@ -20,7 +20,7 @@ func (s Source) applySecrets(c *Config, origins map[string]string, es *KeyErrors
 	read := func(name, rival string) string {
 		text := s.Getenv(name)
 		if text != "" && rival != "" {
-			c.overridden = append(c.overridden, name+" is ignored, because "+rival+" is set")
+			c.warnings = append(c.warnings, name+" is ignored, because "+rival+" is set")
 			return ""
 		}
 		return text
