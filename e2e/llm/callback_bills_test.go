@@ -111,7 +111,6 @@ func TestLiteLLMSlowLogger(t *testing.T) {
 		g.post(t, key, chatRoute, hello).want(t, 200, "word")
 	}
 	g.awaitUsage(t, "one-permit", "key_alias=queued", 0, 0)
-	g.awaitUsage(t, "tokens", "key_alias=queued", 0, 32002)
 	for _, key := range keys {
 		g.awaitBill(t, key, 1, 76)
 	}
@@ -122,6 +121,20 @@ func TestLiteLLMSlowLogger(t *testing.T) {
 		log := proxy.Out.String()
 		return strings.Count(log, "request paid its estimate") == 1 && strings.Contains(log, "count=1 key_alias='unreported'")
 	})
+}
+
+// The first report blocks LiteLLM's queue for longer than the callback waits for any.
+func TestLiteLLMBlockedLogger(t *testing.T) {
+	g := newCallbackRig(t)
+	g.apply(t, callbackPolicy)
+	config := strings.NewReplacer("URL", g.providerURL, "callbacks: [", "callbacks: [hooks.slow_logger, ").Replace(callbackConfig)
+	g.url, _ = startLiteLLM(t, config,
+		append(g.env(), "LIMITD_PASSWORD=secret", "LOGGING_WORKER_CONCURRENCY=1", "LOGGING_WORKER_MAX_TIME_PER_COROUTINE=600")...)
+	g.post(t, "stuck", chatRoute, longFields(chatRoute, "m", "hi")).want(t, 200, "word")
+	for key, route := range map[string]string{"chat": chatRoute, "messages": "messages", "responses": "responses"} {
+		g.post(t, key, route, longFields(route, "m", "hi")).want(t, 200, "word")
+		g.awaitBill(t, key, 1, 76)
+	}
 }
 
 // A prompt can ask the model to repeat itself, so the stream's end is the caller's choice.

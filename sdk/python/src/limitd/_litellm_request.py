@@ -149,11 +149,15 @@ class Request:
         GLOBAL_LOGGING_WORKER.ensure_initialized_and_enqueue(start_timeout())
 
     def _settle_if_recorded(self) -> None:
-        """LiteLLM records the usage before it runs the first callback."""
+        """LiteLLM records the usage before it runs the first callback, and an unstreamed answer has its own."""
         if self.settled:
             return
         if self.costs_nothing or _record(self.details).get("status") == "success":
             self.succeed(self.details)
+            return
+        costs = self._answer_costs(self.answer)
+        if "microdollars" in costs:  # only the report tells a free model from one without a price
+            self._pay("ok", costs, "no_usage")
             return
         # An exception alone may be that of an earlier attempt, while the report of its retry is on its way.
         error = self.details.get("exception")
@@ -175,7 +179,9 @@ class Request:
         self._settle_if_recorded()
         if self.settled:
             return
-        if _hung_up(self.details) or _ended_by_proxy(self.details.get("exception")):
+        if self.answer is not None:
+            self._pay("ok", self._answer_costs(self.answer), "no_report")
+        elif _hung_up(self.details) or _ended_by_proxy(self.details.get("exception")):
             self._pay_for_hang_up(self._partial_costs())
         else:
             self._pay("fail", self._partial_costs(), "no_report")
@@ -199,7 +205,7 @@ class Request:
             )
 
     def _answer_costs(self, answer: Any) -> dict[str, int]:
-        """LiteLLM records no usage for an answer that a guardrail blocks."""
+        """LiteLLM records no usage for an answer that a guardrail blocks, or whose report is still queued."""
         if isinstance(answer, dict):  # in Anthropic's format
             usage = answer.get("usage") or {}
             tokens = sum(usage.get(name) or 0 for name in _MESSAGE_TOKENS)
