@@ -3,6 +3,7 @@
 package frontend
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"regexp"
 	"strings"
@@ -41,8 +42,8 @@ func TestConsoleShowsALibrary(t *testing.T) {
 	awaitAdmitted(5)
 
 	for line, pattern := range map[string]string{
-		"top":                            `(?s)\nevalsha +[1-9].*\n\d+ +2 +LIMITS:LIMITER/203.0.113.7/.* local current `,
-		"keys 113.7":                     `/203.0.113.7/index/5/1/hour +string +\w+s +\d+ +\d+ +\d+\n$`,
+		"top":                            `(?s)cannot know.*\nevalsha +[1-9].*\n\d+ +2 +LIMITS:LIMITER/203.0.113.7/.* local current `,
+		"keys 113.7":                     `/203.0.113.7/index/5/1/hour +string +\w+s +\d+ +\d+ +\d+\n`,
 		"keys img":                       regexp.QuoteMeta(`"<img src=y>"="\x1b`),
 		"keys app: --no-ttl --rows 250":  `^KEY.*\n(app:seen:.*\n){250}$`,
 		"keys --by-prefix app: --no-ttl": `^PREFIX.*\napp:seen: +250 +\d+ +250 .*\n$`,
@@ -60,4 +61,7 @@ func TestConsoleShowsALibrary(t *testing.T) {
 		t.Fatal(browser.Out.String())
 	}
 	awaitAdmitted(10)
+	framework.WantReply(t, r, "10", "GET", "LIMITS:LIMITER/203.0.113.7/index/1000/1/month")
+	deleted := sha256.Sum256([]byte("LIMITS:LIMITER/203.0.113.7/index/5/1/hour"))
+	watched.AwaitLog(fmt.Sprintf(`action="key delete" db=2 key=sha256:%x result=ok`, deleted))
 }

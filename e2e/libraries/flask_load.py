@@ -8,7 +8,7 @@ from flask_limiter.util import get_remote_address
 
 app = Flask(__name__)
 app.add_url_rule("/", "index", lambda: "")
-limiter = Limiter(get_remote_address, app=app, default_limits=["5/hour"], storage_uri=sys.argv[1])
+limiter = Limiter(get_remote_address, app=app, default_limits=["5/hour", "1000/month"], storage_uri=sys.argv[1])
 
 
 def get(address: str) -> bool:

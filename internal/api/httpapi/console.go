@@ -117,7 +117,8 @@ func (s *Server) consoleReset(w http.ResponseWriter, r *http.Request, u *auth.Us
 		return err
 	}
 	if q.Policy == "" {
-		return s.count(w, u, "reset", q.reset(nil))
+		deleted, err := s.cfg.Service.DeleteKey(u, q.DB, policy.Unquote(q.Key))
+		return answer(w, object{"reset": deleted}, err)
 	}
 	reply, err := s.cfg.Service.Run(u, q.reset(attrs))
 	return answer(w, object{"reset": reply.Int}, err)

@@ -13,7 +13,8 @@ async function overview() {
   await see("#scripts", "incrby");
   await see("#busiest tbody tr:first-child", limited);
   assert.deepEqual(await page.locator("#dashboard h2:visible").allTextContents(), ["Nodes", "Busiest keys", "Scripts by time", "Commands", "Stored keys"]);
-  assert.equal(await page.isVisible("#denied"), false);
+  assert.equal(await page.isVisible("#allowed"), false);
+  await see("#library-note:visible", "cannot know");
   await inspectBoth("library");
 }
 
@@ -24,11 +25,11 @@ async function reset() {
   await inspectBoth("busiest");
   await press("/");
   await page.keyboard.type("113.7\n");
-  await see("#key-count", "1 key listed from DB 2");
+  await see("#key-count", "2 keys listed from DB 2");
   assert.doesNotMatch(page.url(), /113/);
   await act(`Delete ${limited}`, {}, "The key was deleted");
-  const value = await page.innerText("#key-list .value");
-  await see("#key-list .value", new RegExp(`^(?!${value}$)\\d+$`)); // the page follows the client's further calls
+  const value = await page.innerText("#key-list .entry:first-child .value");
+  await see("#key-list .entry:first-child .value", new RegExp(`^(?!${value}$)\\d+$`)); // the page follows the client's further calls
 }
 
 async function leak() {
@@ -53,11 +54,21 @@ async function binary() {
   await see("#key-list", "gone");
 }
 
+// One decision of limitd's own does not make the library's denials known.
+async function mixed() {
+  const reply = await page.request.post(`${process.argv[3]}/v1/take`, { data: { key: "own", limit: "5/1h" } });
+  assert.equal(reply.status(), 200);
+  await page.goto(process.argv[3]);
+  await see("#share:visible", "unknown");
+  await see("#denied:visible", "unknown");
+}
+
 try {
   await overview();
   await reset();
   await leak();
   await binary();
+  await mixed();
   assert.deepEqual(faults, []);
 } catch (error) {
   console.error(faults, await page.innerText("body"));

@@ -125,7 +125,8 @@ function deleteButton(key, db) {
     title: "Delete this key?",
     verb: "Delete",
     danger: true,
-    effect: ["This deletes ", code(key), ` from DB ${db}. If it counts a client's calls, they start again from zero. It cannot be undone.`],
+    effect: ["This deletes ", code(key), ` from DB ${db}. If it counts a client's calls, they start again from zero. It cannot be undone. `,
+      "To let a client in again, delete only the key that is exhausted. Their other keys may count a daily or monthly quota."],
     fields: [],
     async run() {
       const { reset } = await call("reset", { body: { key, db } });

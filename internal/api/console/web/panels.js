@@ -16,15 +16,20 @@ export function showHealth(label, tone, detail = "") {
   show("banner", detail);
 }
 
+/** A library decides in its own code, so limitd counts only some of the denials. @param {number} denied */
+const lowerBound = (denied) => (denied > 0 ? `≥${count(denied)}` : "unknown");
+
 /** @param {Overview} o */
 export function render(o) {
   gauges.add(o);
   const { errors, p99, calls } = gauges.read(o.nodes);
   showHealth(...health(o, calls));
   show("allowed", count(o.allowed_per_second));
-  show("denied", count(o.denied_per_second));
+  const hasCommands = o.nodes.some((n) => n.history?.commands.some(Boolean));
+  const share = hasCommands ? "unknown" : percent(o.denied_per_second, o.allowed_per_second + o.denied_per_second);
+  show("denied", hasCommands ? lowerBound(o.denied_per_second) : count(o.denied_per_second));
   // Calls that fail are neither allowed nor denied, so a share would look healthy.
-  show("share", o.problem ? badge("Not deciding", "bad") : percent(o.denied_per_second, o.allowed_per_second + o.denied_per_second));
+  show("share", o.problem ? badge("Not deciding", "bad") : share);
   show("errors", errors ? errorRate(errors) : "–");
   byId("errors").classList.toggle("alarm", failing(errors));
   show("latency", latency(p99));
@@ -32,11 +37,10 @@ export function render(o) {
   show("via", `Seen from ${o.node}`);
 
   const hasPolicies = o.policy_version > 0;
-  const hasCommands = o.nodes.some((n) => n.history?.commands.some(Boolean));
   const decides = hasPolicies || o.nodes.some((n) => n.history?.allowed.some(Boolean) || n.history?.denied.some(Boolean));
   show("command-rate", count(o.commands_per_second));
   byId("command-figure").hidden = !hasCommands;
-  // A library decides in its own script, and "0 denied" would be wrong.
+  byId("library-note").hidden = !hasCommands;
   for (const figure of document.querySelectorAll(".decisions")) figure.toggleAttribute("hidden", hasCommands && !decides);
 
   const most = o.keys[0]?.denied ?? 1;
@@ -44,7 +48,7 @@ export function render(o) {
   const webhooks = webhookTable(o.nodes);
   panel("nodes", true, table(["Node", "Calls/s"], o.nodes.map((n) => nodeRow(n, o.time)), "This node has not joined a cluster."));
   panel("policies", hasPolicies, table(["Policy and rule", "Checks", "Denied", "Share"], o.policies.flatMap(policyRows), "No policy was checked recently."));
-  panel("keys", hasPolicies || o.keys.length > 0, table(["Key", "Denials"], o.keys.map((k) => keyRow(k, most)), "Nobody was denied recently."));
+  panel("keys", hasPolicies || o.keys.length > 0, table(["Key", "Denials"], o.keys.map((k) => keyRow(k, most)), hasCommands ? "limitd itself denied nobody recently." : "Nobody was denied recently."));
   panel("shadow", shadow.length > 0, table(["Rule", "Would deny", "Share"], shadow, ""));
   panel("budgets", o.budgets.length > 0, ...o.budgets.map((b) => usage(b, b.budget)));
   panel("webhooks", Boolean(webhooks), webhooks || "");
