@@ -65,6 +65,9 @@ const VersionFunctions = 8
 // VersionMirror is the feature level of the mirror's switch.
 const VersionMirror = VersionFunctions
 
+// VersionRetention is the feature level from which a rule remembers which of its totals may have expired.
+const VersionRetention = VersionFunctions
+
 // VersionShards is the feature level of the shard map.
 const VersionShards = VersionFunctions
 

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -147,7 +148,7 @@ func (r *run) adjust() {
 	r.learnPeriods(rule, c, rows, at, byAdjustment)
 	defer clear(a.chosen)
 	rows = slices.DeleteFunc(rows, func(p period) bool {
-		return !stored(p) && r.now.After(a.window(p, t.cycleOf(c), at).end.Add(t.keep))
+		return !stored(p) && r.expiredUntil(t).After(a.window(p, t.cycleOf(c), at).end)
 	})
 	if len(rows) == 0 {
 		r.cover("adjustment of a period that is not kept")
@@ -173,6 +174,9 @@ func (r *run) adjust() {
 	r.expectInt(Conservation, p.field("adjusted"), 1)
 	for _, period := range rows {
 		created := !stored(period)
+		if created && a.expiredAt(period, at) {
+			r.fail(Retention, "the adjustment has brought back a total that had expired")
+		}
 		r.coverIf(created, "adjustment creates a total")
 		total := a.openTotal(period, t.cycleOf(c), at, t.keep)
 		if created {
@@ -320,6 +324,10 @@ func (r *run) adopt(d document, p reply) {
 	r.doc, r.versions = d, append(r.versions, d)
 	r.must(p.err)
 	for i, rule := range old.rules {
+		if rule.terms.keep > 0 {
+			r.lastKeep[rule.terms.name] = rule.terms.keep
+		}
+		r.expired[rule.terms.name] = r.expiredUntil(rule.terms)
 		if d.rules[i].terms.keep > rule.terms.keep {
 			r.cover("keep raised")
 			r.extendUnlisted(d.rules[i].terms)
@@ -332,6 +340,15 @@ func (r *run) adopt(d document, p reply) {
 			t.extend(r.termsNamed(key.terms).keep)
 		}
 	}
+}
+
+// expiredUntil returns the moment up to which periods are no longer kept. It never moves back.
+func (r *run) expiredUntil(t terms) time.Time {
+	byKeep := r.now.Add(-cmp.Or(t.keep, r.lastKeep[t.name]))
+	if byKeep.After(r.expired[t.name]) {
+		return byKeep
+	}
+	return r.expired[t.name]
 }
 
 // extendUnlisted applies a keep that has risen to the unlisted periods, which may yet become totals.

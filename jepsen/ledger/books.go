@@ -131,6 +131,11 @@ func (a *account) totalAt(p period, at time.Time) *total {
 	return nil
 }
 
+// expiredAt reports whether a moment had a total with units, which has expired.
+func (a *account) expiredAt(p period, at time.Time) bool {
+	return slices.ContainsFunc(a.past, func(t *total) bool { return t.period == p && t.has(at) && t.used > 0 && !t.purged })
+}
+
 func (a *account) unlistedAt(p period, at time.Time) *total {
 	for _, t := range a.past {
 		if t.unlisted && t.period == p && t.has(at) {

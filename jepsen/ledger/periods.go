@@ -29,20 +29,13 @@ type opening struct {
 	others   []*total // the key's other periods of that limit, kept or not
 	previous *total   // the last of them that had ended
 	replaced *total   // the tentative total whose place it takes
-	expired  *total   // that had the day of an adjustment, and is no longer kept
 	counter  *counter // open at that moment
 }
 
 func (a *account) opening(p period, day cycle, at time.Time, why cause) opening {
 	o := opening{period: p, day: day, at: at, now: at, cause: why, replaced: a.totalAt(p, at)}
 	for _, t := range slices.Concat(a.past, a.totals) {
-		if t.period != p {
-			continue
-		}
-		if t.has(at) {
-			if t != o.replaced && !t.purged && why == byAdjustment {
-				o.expired = t
-			}
+		if t.period != p || t.has(at) {
 			continue
 		}
 		o.others = append(o.others, t)
@@ -92,10 +85,7 @@ func (o opening) violation(w window) string {
 func (o opening) regular() window { return o.day.around(o.period, o.at) }
 
 func (o opening) overlaps(w window) bool {
-	return slices.ContainsFunc(o.others, func(t *total) bool {
-		forgotten := !w.has(o.now) && o.now.After(t.until) // only the present period follows an expired total
-		return o.binds(t) && !forgotten && t.overlaps(w)
-	})
+	return slices.ContainsFunc(o.others, func(t *total) bool { return o.binds(t) && t.overlaps(w) })
 }
 
 // binds reports whether the new period must keep clear of another one.
@@ -128,15 +118,12 @@ func (o opening) starts() []time.Time {
 	return all
 }
 
-// ends returns the next two billing days, and the days that calls have fixed for a counter or another period.
+// ends returns the next two billing days, and the days that calls have fixed for a counter or a later period.
 func (o opening) ends() []time.Time {
 	next := o.regular().end
 	all := []time.Time{next, o.day.around(o.period, next).end}
 	if o.counter != nil {
 		all = append(all, o.counter.end)
-	}
-	if o.expired != nil {
-		all = append(all, o.expired.end)
 	}
 	for _, t := range o.others {
 		if o.binds(t) && t.start.After(o.at) {

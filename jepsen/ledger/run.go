@@ -64,6 +64,8 @@ type run struct {
 	holds       []*hold
 	adjustments []adjustment
 	rolledOut   map[string]bool
+	expired     map[string]time.Time     // by the name of the terms: expiredUntil at the last edit
+	lastKeep    map[string]time.Duration // likewise: the last keep before that edit
 	serial      int
 	full        bool
 
@@ -84,7 +86,8 @@ type run struct {
 func Run(cfg Config) (covered map[string]int, err error) {
 	r := &run{
 		Config: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 1)), route: rand.New(rand.NewPCG(cfg.Seed, 2)),
-		accounts: map[accountKey]*account{}, rolledOut: map[string]bool{}, covered: map[string]int{},
+		accounts: map[accountKey]*account{}, expired: map[string]time.Time{}, lastKeep: map[string]time.Duration{},
+		rolledOut: map[string]bool{}, covered: map[string]int{},
 	}
 	start := time.Date(2027, time.January, 1, 9, 10, 0, 0, time.UTC).AddDate(0, 0, r.rng.IntN(400))
 	r.cluster, err = sim.StartCluster(sim.ClusterConfig{Seed: cfg.Seed, Dir: cfg.Dir, Date: start, MaxMemory: maxMemory, MaxHold: 365 * oneDay})

@@ -46,12 +46,27 @@ func (a *Admin) replaceDocument(text []byte, prepared *policy.Compiled, v docume
 	if err := a.documents.Replace(doc, text, &v); err != nil {
 		return call.Reply{}, err
 	}
+	if err := a.changeKeep(before.Retention(), doc.Retention()); err != nil {
+		return call.Reply{}, err
+	}
 	a.extendTotals(before.Document, doc.Document)
 	e := event.Event{Type: event.Policy, Value: v.Version, User: v.User, Note: v.Message, Detail: fmt.Sprint("version ", v.Version)}
 	if v.RollbackOf > 0 {
 		e.Detail += fmt.Sprint(", a rollback to ", v.RollbackOf)
 	}
 	return data.Int(v.Version), a.announce(e)
+}
+
+// changeKeep tells the ledger the old and the new keep of each scope that has either.
+func (a *Admin) changeKeep(had, has map[string]int64) error {
+	either := maps.Clone(had)
+	maps.Copy(either, has)
+	for _, scope := range slices.Sorted(maps.Keys(either)) {
+		if err := a.ledger.ChangeKeep([]byte(scope), had[scope], has[scope]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // extendTotals makes the entry that replaces the document extend the stored totals of each rule whose

@@ -117,7 +117,7 @@ func (l *Ledger) totalsToAdjust(q *Adjustment) ([]adjusted, error) {
 		if err != nil {
 			return nil, err
 		}
-		if t.End-l.tx.Offset+q.Rule.Keep <= l.tx.Now { // a day may have expired before its month
+		if t.End <= l.expiredUntil(q.Rule) { // a day may have expired before its month
 			continue
 		}
 		t.MarksOnly = false
@@ -127,7 +127,8 @@ func (l *Ledger) totalsToAdjust(q *Adjustment) ([]adjusted, error) {
 		own = append(own, adjusted{t, period.Limit})
 	}
 	if own == nil {
-		return nil, fmt.Errorf("the totals of that day are no longer kept; rule %s has keep = %q", q.Rule.Name, algo.FormatDuration(q.Rule.Keep))
+		return nil, fmt.Errorf("the totals of that day are no longer kept; rule %s has keep = %q, and keeps the periods that ended after %s",
+			q.Rule.Name, algo.FormatDuration(q.Rule.Keep), state.DateOf(l.expiredUntil(q.Rule)).Format(time.RFC3339))
 	}
 	return own, nil
 }

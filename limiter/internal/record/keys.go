@@ -53,6 +53,7 @@ var (
 	FunctionSubkey        = []byte{234} // SystemSpace: Callable
 	ReceiptSubkey         = []byte{249} // SystemSpace: Receipt
 	ReportedSubkey        = []byte{250} // SystemSpace: Reported
+	RetentionSubkey       = []byte{232} // SystemSpace: Retention, under the scope of a rule or budget
 	BackupSubkey          = []byte{237} // SystemSpace: Backup, under the empty key
 
 	// LastingProfileSubkey is that of a Profile in TotalSpace. It ends in the varint 0, so that

@@ -51,3 +51,19 @@ func DecodeBackup(b []byte) (Backup, error) {
 	x := Backup{Time: in.varint()}
 	return x, in.done("time of the last backup")
 }
+
+// Retention is what remains of the earlier values of a rule's keep.
+type Retention struct {
+	Expired int64 // the total of a period that ended by this cluster time may have expired
+	Removed int64 // the last keep, while the rule has none
+}
+
+// Append encodes the record.
+func (x Retention) Append(dst []byte) []byte { return appendVarints(dst, x.Expired, x.Removed) }
+
+// DecodeRetention reads what Append wrote.
+func DecodeRetention(b []byte) (Retention, error) {
+	in := reader{b: b}
+	x := Retention{Expired: in.varint(), Removed: in.varint()}
+	return x, in.done("retention of a rule")
+}

@@ -10,3 +10,12 @@ func TestBackupBytes(t *testing.T) {
 		t.Errorf("read %v, %v, and wrote %q", got, err, want.Append(nil))
 	}
 }
+
+func TestRetentionBytes(t *testing.T) {
+	const golden = "\xa4\x10\x06"
+	want := Retention{Expired: 1042, Removed: 3}
+	got, err := DecodeRetention([]byte(golden))
+	if err != nil || got != want || string(want.Append(nil)) != golden {
+		t.Errorf("decoded %+v, %v; encoded %q", got, err, want.Append(nil))
+	}
+}
