@@ -95,3 +95,21 @@ func TestLedger(t *testing.T) {
 		t.Errorf("no seed has reached %q", missing)
 	}
 }
+
+// These seeds reach cases that about one seed in a hundred does.
+func TestPinnedSeeds(t *testing.T) {
+	if testing.Short() || *seeds == 1 { // one seed is being replayed
+		return
+	}
+	for seed, what := range map[uint64]string{
+		9538864: "an adjustment beside a total that expired before keep was raised",
+		9538941: "another such adjustment",
+		9539011: "an adjustment of a year that was not billed, after a new billing day",
+		9539020: "a blocked key outside a rollout",
+		104062:  "a total that outlives the next one",
+	} {
+		if _, err := runSeed(t, seed, 300); err != nil {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+}

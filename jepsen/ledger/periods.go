@@ -29,13 +29,20 @@ type opening struct {
 	others   []*total // the key's other periods of that limit, kept or not
 	previous *total   // the last of them that had ended
 	replaced *total   // the tentative total whose place it takes
+	unbilled *total   // a closed period of the quota that had the day of an adjustment, but no units in a total
 	counter  *counter // open at that moment
 }
 
 func (a *account) opening(p period, day cycle, at time.Time, why cause) opening {
 	o := opening{period: p, day: day, at: at, now: at, cause: why, replaced: a.totalAt(p, at)}
 	for _, t := range slices.Concat(a.past, a.totals) {
-		if t.period != p || t.has(at) {
+		if t.period != p {
+			continue
+		}
+		if t.has(at) {
+			if why == byAdjustment && t != o.replaced && !t.purged && t.used == 0 {
+				o.unbilled = t
+			}
 			continue
 		}
 		o.others = append(o.others, t)
@@ -118,12 +125,15 @@ func (o opening) starts() []time.Time {
 	return all
 }
 
-// ends returns the next two billing days, and the days that calls have fixed for a counter or a later period.
+// ends returns the next two billing days, and the days that calls have fixed for a counter or another period.
 func (o opening) ends() []time.Time {
 	next := o.regular().end
 	all := []time.Time{next, o.day.around(o.period, next).end}
 	if o.counter != nil {
 		all = append(all, o.counter.end)
+	}
+	if o.unbilled != nil {
+		all = append(all, o.unbilled.end)
 	}
 	for _, t := range o.others {
 		if o.binds(t) && t.start.After(o.at) {
