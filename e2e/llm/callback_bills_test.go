@@ -105,15 +105,17 @@ func TestLiteLLMSlowLogger(t *testing.T) {
 	g.post(t, "slow-stream", chatRoute, hello+`,"stream":true`).want(t, 200, "word")
 	g.awaitBill(t, "slow-stream", 1, 76)
 
-	// LiteLLM never calls our callback for the first. The report of the last waits for 14 s in its queue.
-	keys := []string{"stuck", "slow", "queued"}
-	for _, key := range keys {
+	// LiteLLM never calls our callback for the first. The report of the last waits for 14 s in its queue,
+	// and is needed to tell that the model is free.
+	for _, key := range []string{"stuck", "slow"} {
 		g.post(t, key, chatRoute, hello).want(t, 200, "word")
 	}
+	g.post(t, "queued", chatRoute, longFields(chatRoute, "free", "hi")).want(t, 200, "word")
 	g.awaitUsage(t, "one-permit", "key_alias=queued", 0, 0)
-	for _, key := range keys {
-		g.awaitBill(t, key, 1, 76)
-	}
+	g.awaitUsage(t, "tokens", "key_alias=queued", 0, 32002)
+	g.awaitBill(t, "stuck", 1, 76)
+	g.awaitBill(t, "slow", 1, 76)
+	g.awaitUsage(t, "tokens", "key_alias=queued", 77, 0)
 
 	g.hangUp(t, "unreported", chatRoute, chatFields("m", "EARLY", `"max_tokens":100,"stream":true`), 0)
 	g.awaitBill(t, "unreported", 3, 100)
@@ -132,7 +134,7 @@ func TestLiteLLMBlockedLogger(t *testing.T) {
 		append(g.env(), "LIMITD_PASSWORD=secret", "LOGGING_WORKER_CONCURRENCY=1", "LOGGING_WORKER_MAX_TIME_PER_COROUTINE=600")...)
 	g.post(t, "stuck", chatRoute, longFields(chatRoute, "m", "hi")).want(t, 200, "word")
 	for key, route := range map[string]string{"chat": chatRoute, "messages": "messages", "responses": "responses"} {
-		g.post(t, key, route, longFields(route, "m", "hi")).want(t, 200, "word")
+		g.post(t, key, route, longFields(route, "m", "hi")).want(t, 200, "usage")
 		g.awaitBill(t, key, 1, 76)
 	}
 }
