@@ -23,7 +23,7 @@ func newSnapshotConfirm(c *remote) *cobra.Command {
 		Long: `Verify a backup, and record its time in the cluster that it was taken from. The alerts
 on the age of backups count only those that are confirmed, so run this once a copy has
 left the nodes' machines. With -, it reads standard input. See docs/backup.md.`,
-		Example: "  rclone cat s3:BUCKET/FILE | limitd snapshot confirm -",
+		Example: "  gunzip < backup.snapshot.gz | limitd snapshot confirm -",
 		Args:    withUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			head, err := verifiedHeader(cmd.InOrStdin(), args[0])

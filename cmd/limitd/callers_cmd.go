@@ -81,7 +81,7 @@ func (c *remote) addCredit(cmd *cobra.Command, args []string) error {
 
 func newHolds() *cobra.Command {
 	cmd, c := group("holds", "List live holds, and cancel one that has leaked", `  limitd holds list llm requests tenant=acme
-  limitd holds cancel llm requests tenant=acme --id oXLO3K5HR0tqb2I
+  limitd holds cancel llm requests tenant=acme --id "$ID"   # from that list
   limitd holds list reports`)
 	// call names a key of RL.RESERVE by one argument, and that of a rule by more.
 	call := func(action string, args []string) []any {

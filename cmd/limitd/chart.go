@@ -199,9 +199,10 @@ func chartMembers(ctx context.Context, hosts []string) (members []rollout.Member
 
 func newIdle() *cobra.Command {
 	return &cobra.Command{
-		Use:   "idle",
-		Short: "Do nothing until stopped, to keep a container open for maintenance",
-		Args:  cobra.NoArgs,
+		Use:    "idle",
+		Hidden: true, // only the Helm chart runs it
+		Short:  "Do nothing until stopped, to keep a container open for maintenance",
+		Args:   cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) {
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()

@@ -126,7 +126,7 @@ add it again, start it with an empty data directory and --join.
 The change is refused for the last voter, or if it would leave no reachable quorum.`,
 		Example: `  limitd cluster remove n3
 
-To replace a node whose disk died, at the same address:
+  # To replace a node whose disk died, at the same address:
   limitd cluster remove n3
   limitd serve --config cluster.toml --node n3 --join 127.0.0.1:6381`,
 		Args: withUsage(cobra.ExactArgs(1)),

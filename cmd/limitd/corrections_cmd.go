@@ -66,7 +66,7 @@ func newAdjust() *cobra.Command {
 		Use: "adjust POLICY RULE [NAME=VALUE...]", Short: "Add units to a caller's total, or take them off",
 		Long: "Correct what a caller is billed. This changes no counter and no credits.",
 		Example: `  limitd adjust api quota customer=acme --units -500 --id ticket-311 --note "billed twice"
-  limitd adjust api quota customer=acme --units 20 --id ticket-312 --period 2027-01-31`,
+  limitd adjust api quota customer=acme --units 20 --id ticket-312 --period 2026-10-31`,
 		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(2), attributesFrom(2))), RunE: c.adjust,
 	}
 	c.flags(cmd)
@@ -109,9 +109,9 @@ func newPurge() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "purge POLICY [RULE] [NAME=VALUE...]", Short: "Delete what is stored about a caller, a rule or a policy",
-		Long: "Delete counters, blocks, totals, credits and overrides. Without --yes, this says what it\nwould remove, and asks if it runs in a terminal.",
+		Long: "Delete counters, blocks, totals, credits and overrides. Without --yes, this says what it\nwould remove, and asks if it runs in a terminal. In a script, it then exits with 2 if there is anything.",
 		Example: `  limitd purge api customer=acme
-  limitd purge api quota --before 2027-01-01 --yes`,
+  limitd purge api quota --before 2026-01-01 --yes`,
 		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(1), attributesFrom(2))),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := refuseEmpty(cmd, args, "before"); err != nil {

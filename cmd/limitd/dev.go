@@ -29,7 +29,8 @@ func newDev() *cobra.Command {
 		Long: `Run one node on loopback until Ctrl-C, with the default settings and no password.
 It stores nothing on disk, and prints its addresses once it answers.
 
-With --clock manual, time stands still until RL.TIME ADVANCE moves it.`,
+With --clock manual, time stands still until RL.TIME ADVANCE moves it, by up to
+50 years in all.`,
 		Example: `  limitd dev --policy policies.toml
   limitd dev --port 0 --clock manual --json`,
 		Args: cobra.NoArgs,

@@ -43,7 +43,8 @@ DIRECTORY/n2.log, beside n2.pid. If a node exits, the command to restart it is p
 	cmd.Flags().StringVar(&o.Durability, "durability", "sync", "`MODE` for policies that set none: sync, or async to answer before the commit")
 	cmd.Flags().BoolVar(&o.Demo, "demo", false, "load the example policies if there are none, and send 10 minutes of traffic; --dir defaults to limitd-local/demo")
 	cmd.Flags().IntVar(&o.Remote.Count, "remote", 0, "`NUMBER` of further nodes: non-voters behind a simulated distance")
-	cmd.Flags().DurationSliceVar(&o.Remote.Delays, "delay", nil, "round trip to the remote nodes, as one `DURATION` or one for each, such as 80ms,160ms (default 80ms)")
+	cmd.Flags().DurationSliceVar(&o.Remote.Delays, "delay", nil, "round trip to the remote nodes, as one `DURATION` or one for each, such as 80ms,160ms")
+	cmd.Flag("delay").DefValue = "80ms"
 	cmd.Flags().BoolVar(&o.Proxy, "proxy", false, "also run the proxy, on the port below --port, unless that is taken")
 	cmd.Flags().IntVar(&o.Shards, "shards", 0, "`NUMBER` of shards, up to 4, with a proxy for cluster clients; their nodes begin at --port + 10")
 	return cmd

@@ -34,6 +34,9 @@ const (
 // nothing is printed for it.
 var errDenied = errors.New("denied")
 
+// The help lists commands in the order in which they are added.
+func init() { cobra.EnableCommandSorting = false }
+
 func main() {
 	logging.Disable() // the client library's: its errors are returned too
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
@@ -69,12 +72,10 @@ func newRoot() *cobra.Command {
 		Short: "A replicated rate limiter for Redis clients",
 		Long: `limitd is a Raft-replicated rate limiter that speaks the Redis protocol.
 
-Start a single node:                 limitd serve
-Start three nodes on this machine:   limitd local
-Check a limit:                       redis-cli -p 6380 CL.THROTTLE user:42 15 16 86400
-Describe a limit:                    limitd explain 100/1m
-
 Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
+		Example: `  limitd local --proxy                                # three nodes on this machine
+  redis-cli -p 6380 CL.THROTTLE user:42 15 16 86400   # in another terminal
+  limitd explain 100/1m`,
 		Args:          cobra.NoArgs,
 		RunE:          showHelp,
 		Version:       version,
@@ -84,40 +85,21 @@ Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 	root.SetVersionTemplate(versionLine())
 	root.PersistentPreRun = warnOfMisspeltVariables
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(
-		withChartCheck(newServe()),
-		newLocal(),
-		newDev(),
-		newProxy(),
-		newCluster(),
-		newHealth(),
-		newCheck(),
-		newPolicy(),
-		newBan(),
-		newCredit(),
-		newUsage(),
-		newAdjust(),
-		newPurge(),
-		newEvents(),
-		newHolds(),
-		newTop(),
-		newKeys(),
-		newTake(),
-		newThrottle(),
-		newSimulate(),
-		newImport(),
-		newMirror(),
-		newShard(),
-		newBackup(),
-		newSnapshot(),
-		newRecover(),
-		newMigrateLog(),
-		newIdle(),
-		newConfig(),
-		newSecret(),
-		newExplain(),
-		newVersion(),
-	)
+	group := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+		for _, c := range commands {
+			c.GroupID = title
+			root.AddCommand(c)
+		}
+	}
+	group("Run limitd", newLocal(), withChartCheck(newServe()), newProxy(), newDev())
+	group("Move from Redis", newImport(), newMirror())
+	group("Watch the traffic", newTop(), newKeys(), newEvents())
+	group("Try limits and policies", newThrottle(), newTake(), newCheck(), newPolicy(), newExplain(), newSimulate())
+	group("Manage callers", newUsage(), newBan(), newCredit(), newHolds(), newAdjust(), newPurge())
+	group("Operate a cluster", newCluster(), newHealth(), newConfig(), newSecret(), newShard(), newMigrateLog())
+	group("Back up and recover", newBackup(), newSnapshot(), newRecover())
+	root.AddCommand(newVersion(), newIdle())
 	refuseRepeats(root)
 	return root
 }

@@ -77,9 +77,9 @@ func newPolicyOverride(c *remote) *cobra.Command {
 	var remove bool
 	cmd := &cobra.Command{
 		Use: "override POLICY RULE [NAME=VALUE...]", Short: "Replace a rule's limits for one caller",
-		Example: `  limitd policy override api quota key=k9 --limit fixed:20000000/month --ttl 365d
-  limitd policy override api quota key=k9 --limit unlimited --ttl forever --note "our own monitor"
-  limitd policy override api quota key=k9 --delete`,
+		Example: `  limitd policy override api quota customer=acme --limit fixed:20000000/month --ttl 365d
+  limitd policy override api quota customer=acme --limit unlimited --ttl forever --note "our own monitor"
+  limitd policy override api quota customer=acme --delete`,
 		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(2), attributesFrom(2))),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch call := words(args, "RL.POLICY", "OVERRIDE"); {

@@ -54,24 +54,24 @@ func newProxy() *cobra.Command {
 proxy sends the unanswered commands to another, and each takes effect once. The client sees only a pause.
 
 Clients log in as they would at a node; the proxy has no password of its own. A name in --addr may
-stand for several nodes.`,
+stand for several nodes, up to 64 addresses in all. See docs/clients.md.`,
 		Example: `  limitd proxy --addr n1,n2,n3
-  limitd proxy --addr limitd.internal --cacert ca.pem --listen unix:/run/limitd-proxy/redis.sock`,
+  limitd proxy --addr limitd.internal --cacert ca.pem --listen unix:redis.sock`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.Addr, "addr", "", "`ADDRESSES` of all nodes: HOST[:PORT], redis:// or rediss://, separated by commas (default: $LIMITD_ADDR)")
-	flags.StringVar(&f.listen, "listen", "127.0.0.1:6380", "`ADDRESS` for clients: HOST:PORT or unix:PATH")
+	flags.StringVar(&f.listen, "listen", "127.0.0.1:6380", "`ADDRESS` for clients: HOST:PORT, or unix:PATH for a socket that every local user may use")
 	flags.BoolVar(&f.insecure, "insecure", false, "allow --listen beyond loopback, although clients connect without TLS")
 	flags.StringVar(&f.httpListen, "http-listen", "", "`ADDRESS` for /healthz, /readyz and /metrics")
-	flags.DurationVar(&f.cfg.Timeout, "timeout", f.cfg.Timeout, "`DURATION` for which a command is resent, not counting its own wait; keep it below the client's timeout")
-	flags.IntVar(&f.cfg.MaxClients, "max-clients", f.cfg.MaxClients, "`NUMBER` of client connections")
+	flags.DurationVar(&f.cfg.Timeout, "timeout", f.cfg.Timeout, "`DURATION` for which a command is resent, not counting its own wait: 500ms to 5m; keep it below the client's timeout")
+	flags.IntVar(&f.cfg.MaxClients, "max-clients", f.cfg.MaxClients, "`NUMBER` of client connections; lowered to fit the limit on open files, of which each client may need two")
 	flags.StringVar(&f.maxRequest, "max-request-bytes", "3MiB", "`SIZE` of one command")
 	flags.StringVar(&f.maxBuffers, "max-buffers", "256MiB", "`SIZE` of the large commands and replies of all connections together")
 	flags.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log: text or json")
 	flags.BoolVar(&f.extension, "lambda-extension", false, "run as an extension of AWS Lambda, and stop with its environment")
-	flags.BoolVar(&f.cluster, "cluster", false, "serve Redis Cluster clients, with a port for each shard from that of --listen upwards")
+	flags.BoolVar(&f.cluster, "cluster", false, "serve Redis Cluster clients, with a port for each shard from that of --listen upwards; --max-clients and --max-buffers apply to each")
 	flags.StringVar(&f.mirror, "mirror", "", "`URL` of a Redis that answers until limitd mirror switch, while limitd gets the same commands")
 	sourceFlags(cmd, &f.sourceFiles)
 	f.tlsFlags(cmd)
@@ -227,7 +227,7 @@ func (f *proxyFlags) listener() (net.Listener, error) {
 // replaces the socket of a proxy that was killed.
 func listenUnix(path string) (net.Listener, error) {
 	if path == "" {
-		return nil, errors.New("expected a path, as in unix:/run/limitd-proxy/redis.sock")
+		return nil, errors.New("expected a path, as in unix:redis.sock")
 	}
 	if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSocket != 0 {
 		conn, err := net.Dial("unix", path)

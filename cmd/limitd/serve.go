@@ -79,7 +79,7 @@ its vote.`,
 	c.Flags().StringVar(&f.join.Member, "join", "", "join a cluster through a member's client `ADDRESS`, if the data directory is empty")
 	c.Flags().BoolVar(&f.join.NonVoter, "non-voter", false, "with --join, --peers or --discover, remain a non-voter until promoted")
 	c.Flags().BoolVar(&f.check, "check", false, "validate the settings, passwords and certificates, and exit")
-	c.Flags().IntVar(&f.featureLevel, "feature-level", 0, "keep the feature level from rising above `N`, so that the previous release can be reinstalled")
+	c.Flags().IntVar(&f.featureLevel, "feature-level", 0, "keep the stored formats at level `N`, so that the previous release can be reinstalled; see docs/upgrading.md")
 	for _, s := range config.Flags {
 		if s.IsBool() {
 			c.Flags().Bool(s.Flag, false, s.Usage)

@@ -91,7 +91,7 @@ func newSnapshotInspect(c *remote) *cobra.Command {
 With -, it reads standard input.
 
 Snapshots of one cluster with the same last_batch have the same sha256.`,
-		Example: "  limitd snapshot inspect limitd-data/backups/FILE",
+		Example: "  limitd snapshot inspect backup.snapshot",
 		Args:    withUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ps, err := inspectSnapshot(cmd, args[0])

@@ -32,8 +32,8 @@ The directory must be new. The node is the only voter; others --join it with emp
 directories. Charges made after the snapshot are lost.
 
 If FILE is -, the snapshot is read from standard input.`,
-		Example: `  limitd snapshot restore FILE --data-dir limitd-data/n1 --node n1 --config cluster.toml
-  limitd snapshot restore FILE --data-dir limitd-data --node n1`,
+		Example: `  limitd snapshot restore backup.snapshot --data-dir limitd-data/n1 --node n1 --config cluster.toml
+  limitd snapshot restore backup.snapshot --data-dir limitd-data --node n1`,
 		Args: withUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.run(cmd.InOrStdin(), cmd.OutOrStdout(), args[0], c.json)
