@@ -52,6 +52,11 @@ dist-python:
 docs:
 	@bin=$$(.ci/setup-docs) && PATH="$$bin:$$PATH" python3 docs/site/build.py
 
+# The parts of the manual below <!-- generated -->. The same test fails while they are stale.
+.PHONY: references
+references:
+	$(GO) test ./cmd/limitd -run '^TestReferences$$' -update
+
 # The tests that need only Go, with fixed seeds. Packages that have not changed are not run again.
 # The longest start first, so that none of them runs alone at the end.
 test:

@@ -23,7 +23,7 @@ func clusterCommands() []*command {
 				{name: "rl.cluster|nodes", arity: 2, run: clusterNodes, settles: true, flags: "admin stale", summary: "Returns one flat array of name and value per node."},
 				{name: "rl.cluster|status", arity: 2, run: clusterStatus, settles: true, flags: "admin stale", summary: "Returns this node's view of the cluster as name-value pairs."},
 				{name: "rl.cluster|init", since: "0.6.0", arity: -2, run: clusterInit, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin",
-					summary: "Starts a cluster of the discovered nodes. Returns 1, or 0 if a cluster exists.",
+					summary: "Starts a cluster of the discovered nodes. Returns 1, or 0 if a cluster exists. BACKUP restores what RL.SNAPSHOT WRITE has sent, and LOST lists addresses not to wait for.",
 					args: []argument{{name: "backup", kind: "pure-token", token: "BACKUP", optional: true}, {name: "time_ns", kind: "integer", token: "TIME", optional: true},
 						{name: "addresses", kind: "string", token: "LOST", optional: true}}},
 				{name: "rl.cluster|recover", since: "0.7.0", arity: -2, run: clusterRecover, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin",

@@ -16,7 +16,7 @@ import (
 func keySearchCommands() []*command {
 	search := operation{
 		name: "rl.keys", words: []string{"pattern"}, options: []string{"TTL none", "CURSOR cursor", "COUNT count"}, needs: MayRead | MayData,
-		summary: "Returns a step of a search for keys, with their values and denials, as JSON.", run: searchKeys,
+		summary: "Returns a step of a search for keys, with their values and denials, as JSON. TTL none selects those that never expire.", run: searchKeys,
 	}
 	prefixes := operation{
 		name: "rl.prefixes", words: []string{"prefix"}, options: []string{"CURSOR cursor"}, needs: MayRead | MayData,

@@ -99,8 +99,8 @@ func (op operation) command() *command {
 	}
 	for _, option := range op.options {
 		option, required := strings.CutPrefix(option, "!")
-		token, _, _ := strings.Cut(option, " ")
-		describe(argument{name: strings.ToLower(token), kind: "string", token: token, optional: !required}, option)
+		token, value, _ := strings.Cut(option, " ")
+		describe(argument{name: strings.ToLower(token), kind: "string", token: token, value: value, optional: !required}, option)
 	}
 	errUsage := errors.New(strings.Join(usage, " "))
 	return blocking(func(c *client, dst []byte, args [][]byte) ([]byte, error) {

@@ -48,6 +48,7 @@ type command struct {
 type argument struct {
 	name, kind string // kind: key, integer, string, pattern, pure-token, oneof, block
 	token      string
+	value      string // what follows the token in the manual, if not the name
 	optional   bool
 	multiple   bool
 	oneOf      []argument // of a block: its parts

@@ -64,7 +64,7 @@ func compare(t *testing.T, file, text, now string) {
 	was, is := strings.Split(text, "\n"), strings.Split(now, "\n")
 	for i := range was {
 		if i >= len(is) || was[i] != is[i] {
-			t.Fatalf("%s:%d shows\n%s\nbut limitd prints\n%s\n(go test -update writes it)",
+			t.Fatalf("%s:%d shows\n%s\nbut limitd prints\n%s\n(go test ./cmd/limitd -update writes it)",
 				file, i+1, was[i], strings.Join(is[min(i, len(is)):min(i+5, len(is))], "\n"))
 		}
 	}

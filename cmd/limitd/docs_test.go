@@ -1,7 +1,6 @@
 package main
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -36,26 +35,4 @@ func typeDocument(t *testing.T, page string, least int) {
 		t.Errorf("%d blocks", blocks)
 	}
 	compare(t, page, text, now.String())
-}
-
-// Each verb is in the table of docs/cli.md, and no other.
-func TestOperatorsPageHasEachVerb(t *testing.T) {
-	_, table, _ := strings.Cut(readFile(t, "../../docs/cli.md"), "\n## Subcommands\n")
-	table, _, _ = strings.Cut(table, "\n## ")
-	verbs := map[string]bool{}
-	for _, c := range newRoot().Commands() {
-		verbs[c.Name()] = true
-	}
-	shown := map[string]bool{}
-	for _, m := range regexp.MustCompile("`limitd ([a-z-]+)").FindAllStringSubmatch(table, -1) {
-		if !verbs[m[1]] && m[1] != "completion" {
-			t.Errorf("docs/cli.md has limitd %s, which does not exist", m[1])
-		}
-		shown[m[1]] = true
-	}
-	for verb := range verbs {
-		if !shown[verb] {
-			t.Errorf("docs/cli.md does not have limitd %s among its verbs", verb)
-		}
-	}
 }

@@ -5,7 +5,6 @@ package frontend
 import (
 	"fmt"
 	"net"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -73,13 +72,6 @@ func TestLocalServesMetrics(t *testing.T) {
 		`request_duration_seconds_count{command="rl.take"} 5`, "records 1", "raft_is_leader 1", "raft_voters 1", "ready 1",
 	} {
 		framework.AwaitHTTP(t, url+"/metrics", 200, "\nlimitd_"+want+"\n")
-	}
-	_, body := framework.Fetch(url + "/metrics")
-	page := framework.ReadText(t, "../../docs/metrics.md")
-	for _, m := range regexp.MustCompile(`# TYPE (limitd_\w+)`).FindAllStringSubmatch(body, -1) {
-		if !strings.Contains(page, "`"+m[1]+"`") {
-			t.Errorf("docs/metrics.md lacks %s", m[1])
-		}
 	}
 	p.Terminate()
 }

@@ -32,24 +32,6 @@ func TestManualLinksResolve(t *testing.T) {
 	}
 }
 
-// The configuration tests hold the example file to the real keys and defaults.
-func TestManualHasEveryConfigurationKey(t *testing.T) {
-	page, table := framework.ReadText(t, "../../docs/configuration.md"), ""
-	for line := range strings.SplitSeq(framework.ReadText(t, "../../cluster.example.toml"), "\n") {
-		if strings.HasPrefix(line, "[") {
-			table = strings.Trim(line, "[]")
-		} else if key, value, ok := strings.Cut(line, " = "); ok && line[0] != '#' {
-			row := "| `" + table + "." + key + "` |"
-			if table != "node" {
-				row += " `" + value + "` |"
-			}
-			if !strings.Contains(page, row) {
-				t.Errorf("docs/configuration.md has no row %s", row)
-			}
-		}
-	}
-}
-
 func TestManualMapMatchesTheTree(t *testing.T) {
 	rows := regexp.MustCompile("(?m)^\\| `([a-z0-9/]+?)(/\\.\\.\\.)?` \\|").FindAllStringSubmatch(framework.ReadText(t, "../../ARCHITECTURE.md"), -1)
 	rowOf := func(pkg string) int {

@@ -35,7 +35,7 @@ var choices = map[string][]string{
 func schemaOf(key string, v reflect.Value) schema.Schema {
 	switch t := v.Type(); {
 	case unitTypes[t] != "":
-		return schema.Schema{"type": []string{"string", "integer"}, "description": "Write " + unitTypes[t] + "."}
+		return schema.Schema{"type": []string{"string", "integer"}, "title": "Write " + unitTypes[t] + "."}
 	case t.Kind() == reflect.Slice:
 		return schema.Array(schemaOf(key, reflect.Zero(t.Elem())))
 	case t.Kind() == reflect.Bool:
@@ -59,16 +59,18 @@ func schemaOf(key string, v reflect.Value) schema.Schema {
 	return schema.Object(keys)
 }
 
-// annotate adds a key's default, and the help text of its flag.
+// annotate adds a key's description and its default.
 func annotate(s schema.Schema, key string, def reflect.Value) schema.Schema {
-	if i := slices.IndexFunc(Flags, func(f Setting) bool { return f.Key == key }); i >= 0 {
-		s = s.With("description", fmt.Sprintf("As --%s: %s", Flags[i].Flag, strings.ReplaceAll(Flags[i].Usage, "`", "")))
-	}
+	s = s.With("description", descriptions[key])
 	switch {
-	case def.IsZero(), s["type"] == "object":
-		return s
+	case unitTypes[def.Type()] != "" && def.IsZero():
+		return s.With("default", "off")
 	case unitTypes[def.Type()] != "":
 		return s.With("default", fmt.Sprint(def.Interface()))
+	case def.Kind() == reflect.Bool:
+		return s.With("default", def.Bool())
+	case def.IsZero(), s["type"] == "object":
+		return s
 	}
 	return s.With("default", def.Interface())
 }

@@ -76,45 +76,84 @@ var documentKeys = defineKeys(nil, []keyDefinition{
 })
 
 var policyKeys = defineKeys([]string{"rule"}, []keyDefinition{
-	{"on_error", schema.Enum(onErrorNames...), "What a check does without a quorum. Default: closed."},
-	{"on_expiry", schema.Enum(onExpiryNames...), "Whether a hold that is never settled costs nothing, or its estimate. Default: free."},
-	{"durability", schema.Enum(durabilityNames...), "Whether a check waits for its commit. Default: that of the user."},
-	{"headers", schema.Enum(headerNames...), "The rate limit headers of HTTP responses. Default: all."},
-	{"attributes", schema.Map(typeValue), "The type of each attribute that is not text."},
-	{"request_headers", schema.Map(nameValue), "For forward-auth: the header that supplies each attribute."},
+	{"on_error", schema.Enum(onErrorNames...),
+		"What happens without a quorum: `closed` (default), `open` or `local`. See docs/policy-reference.md#without-a-quorum."},
+	{"on_expiry", schema.Enum(onExpiryNames...),
+		"What a hold costs that is never settled: `free` (default), or `charge` for its estimate. See docs/holds.md."},
+	{"durability", schema.Enum(durabilityNames...),
+		"Whether a check waits for its commit. The default is that of the user. See docs/durability.md."},
+	{"headers", schema.Enum(headerNames...), "The rate limit headers of HTTP responses: `all` (default), `retry-after` or `none`."},
+	{"attributes", schema.Map(typeValue),
+		"The type of each attribute that is not `text`. See docs/policy-reference.md#attribute-types."},
+	{"request_headers", schema.Map(nameValue),
+		"The header from which forward-auth takes each attribute, as in `{ key = \"X-Api-Key\" }`. See docs/gateways.md."},
 	{"request_query", schema.Map(nameValue), "For forward-auth: the query parameter that supplies each attribute."},
-	{"exempt", conditionValue, "Calls that match are admitted and not counted."},
-	{"refunds", schema.Boolean, "A check with an ID stores what a refund needs."},
-	{"regional", schema.String.With("pattern", "^0*([1-9]|[1-4][0-9]|50)%$"), `The share of each limit that a non-voter may admit locally, from "1%" to "50%".`},
+	{"exempt", conditionValue, "A condition. Calls that match are admitted and not counted."},
+	{"refunds", schema.Boolean, "If `true`, checks can be refunded. The default is `false`. See docs/corrections.md."},
+	{"regional", schema.String.With("pattern", "^0*([1-9]|[1-4][0-9]|50)%$"),
+		"The share of each limit, from `\"1%\"` to `\"50%\"`, that non-voters may admit locally. The default is none. See " +
+			"docs/regions.md."},
 	{"rule", oneOrMore(ruleKeys.schema, MaxRules), "A call is admitted if every rule that applies admits it."},
 })
 
 var ruleKeys = defineKeys([]string{"name"}, []keyDefinition{
 	{"name", nameValue, "Unique in the policy."},
-	{"by", oneOrMore(schema.String, MaxBy), `The attributes that form the key. "user|ip" takes the first that is present. Default: one global counter.`},
-	{"when", conditionValue, "The rule applies only to calls that match."},
-	{"unless", conditionValue, "The rule does not apply to calls that match."},
-	{"missing", schema.Enum(missingNames...), "What happens if a call lacks an attribute that the rule needs. Default: error."},
-	{"limits", limitsValue, "A call must fit all of these limits."},
+	{"by", oneOrMore(schema.String, MaxBy),
+		"The attributes that form the key. Without it there is one global counter. `\"user|ip\"` takes the first that is present."},
+	{"when", conditionValue, "A condition. The rule applies only to calls that match."},
+	{"unless", conditionValue, "A condition. The rule does not apply to calls that match."},
+	{"missing", schema.Enum(missingNames...),
+		"What happens if an attribute of `by`, `cost`, `anchor` or `shed` is absent: `error` (default), `skip` the rule, or use " +
+			"one `shared` counter (`by` only)."},
+	{"limits", limitsValue, "A call must fit all of these limits. See docs/limits.md."},
 	{"tier_by", nameValue, "The attribute that selects a tier."},
-	{"tiers", schema.Map(limitsValue).With("required", []string{"default"}), "The limits of each tier, instead of limits. default can also name a tier."},
-	{"budget", nameValue, "Rules that name the same budget share its counters, across policies."},
-	{"cost", schema.AnyOf(integerFrom(0), nameValue), "A number, or the attribute that holds the cost. Default: the call's COST."},
-	{"max_cost", integerFrom(0), "A higher cost is denied."},
-	{"charge", schema.Enum(chargeNames...), "When the cost is charged. Default: now."},
-	{"reset_on_success", schema.Boolean, "OUTCOME ok clears the key's counters and gaps."},
-	{"block", oneOrMore(durationValue, MaxSteps), "Exhausting a limit blocks the key, for the next of these durations each time."},
-	{"gaps", oneOrMore(durationValue, MaxSteps), "The required pause after the first, second and later admissions or failures."},
-	{"forget", durationValue, `The quiet time after which block and gaps start over. Default: "24h".`},
-	{"failure_ratio", ratioKeys.schema, "Denies while too large a share of the outcomes has failed."},
-	{"adaptive", adaptiveKeys.schema, "Adjusts the limit to the reported health of a service."},
-	{"shed", shedKeys.schema, "Denies calls by priority as the reported load rises."},
-	{"mode", schema.Enum(modeNames...), "shadow only counts denials, and flag also names the rule in the reply. Default: enforce."},
-	{"rollout", numberTo(100), "The percentage of keys for which mode applies. The others are in shadow."},
-	{"reason", schema.Enum(reasonNames[:Blocked]...), "The reason that a denial gives."},
-	{"replaces", oneOrMore(nameValue, MaxRules), "Rules that are skipped when this one applies and is enforced."},
-	{"anchor", nameValue, "The attribute that holds each caller's billing day."},
-	{"keep", durationValue, "Records totals, and retains each for this long after its period."},
+	{"tiers", schema.Map(limitsValue).With("required", []string{"default"}),
+		"The limits for each value of `tier_by`, instead of `limits`. `tiers.default` is required, and may name another tier. " +
+			"`[]` is unlimited."},
+	{"budget", nameValue,
+		"Rules that name the same budget share its counters, across policies. They need the same `by`, algorithms, periods, " +
+			"`bill`, `keep`, `notify` and `notify_left`, and either all or none have an `anchor`. Shadow and flag rules may differ; " +
+			"the longest `keep` applies."},
+	{"cost", schema.AnyOf(integerFrom(0), nameValue),
+		"A number, or the name of an attribute. The default is the call's `COST`, or 1 for `concurrent`."},
+	{"max_cost", integerFrom(0), "A higher cost is denied, with a wait of -1."},
+	{"charge", schema.Enum(chargeNames...), "When the cost is charged. Default: `now`. See docs/policy-reference.md#charge-modes."},
+	{"reset_on_success", schema.Boolean,
+		"`OUTCOME ok` clears the key's counters and gaps under this rule. If the rule has a `budget`, every enforced rule of that" +
+			" budget needs this key, and a `by` that counts each caller separately. Otherwise one success would clear what others " +
+			"have spent."},
+	{"block", oneOrMore(durationValue, MaxSteps),
+		"A list of durations. A charge that exhausts a limit blocks the key for the first duration, the next time for the second," +
+			" and so on. The last repeats."},
+	{"gaps", oneOrMore(durationValue, MaxSteps),
+		"The required pauses after the first, second and later admissions. The last repeats. With `charge = \"failure\"`, they " +
+			"follow failures, and a key can have only one open hold."},
+	{"forget", durationValue,
+		"`block` starts over this long after the last block ended, and `gaps` this long after the last pause began. The default " +
+			"is `\"24h\"`."},
+	{"failure_ratio", ratioKeys.schema,
+		"`{ over = 0.3, window = \"5m\", min = 20 }` denies while more than that share of at least `min` (default 20) outcomes " +
+			"failed. An outcome counts for the window and up to a tenth longer, here 5 to 5.5 minutes."},
+	{"adaptive", adaptiveKeys.schema,
+		"Adjusts the rule's one limit, and its burst in proportion, to the reported health of a service. The limit returns to its" +
+			" written value when that is edited, or after an hour without reports. See docs/policy-reference.md#signals."},
+	{"shed", shedKeys.schema,
+		"Denies the least important calls first as the reported load rises, with a wait of 1 s. A call is denied if load ≥ `from`" +
+			" and its priority > 5 − (load − `from`) / `step`. Priority 0 is never denied."},
+	{"mode", schema.Enum(modeNames...),
+		"`enforce` (default) denies. `shadow` admits, and counts the would-be denial. `flag` also names the rule in the reply, or" +
+			" in a gateway's header. Shadow and flag rules are skipped where an enforced rule would return an error. Their usage and " +
+			"blocks carry over when you enforce the rule, but with a `budget` they use separate counters. See docs/gateways.md."},
+	{"rollout", numberTo(100),
+		"The percentage of keys for which `mode` applies, by a stable hash. The others are in shadow mode."},
+	{"reason", schema.Enum(reasonNames[:Blocked]...),
+		"The reason that a denial reports: `rate` (default), `quota`, `budget` (default with `budget`) or `overload` (default " +
+			"with `shed`)."},
+	{"replaces", oneOrMore(nameValue, MaxRules),
+		"Rules that are skipped when this one applies and is enforced, in any descriptor of the call. They must not form a cycle." +
+			" See docs/envoy.md."},
+	{"anchor", nameValue, "The attribute that holds each caller's billing day. See docs/billing.md."},
+	{"keep", durationValue, "Records totals, and retains each for this long after its period. See docs/billing.md."},
 	{"bill", schema.String, `The one period of the totals, whatever a caller's limits, such as "month" or "month,tz=Europe/Berlin". It needs keep.`},
 	{"notify", oneOrMore(integerFrom(1).With("maximum", maxShare), MaxNotify), "Shares of a calendar limit, in percent, at which to raise an event."},
 	{"notify_left", oneOrMore(integerFrom(0).With("maximum", int64(maxMark)), MaxNotify), "Units left of the allowance plus credits at which to raise an event."},
@@ -128,13 +167,17 @@ var ratioKeys = defineKeys([]string{"over", "window"}, []keyDefinition{
 
 var adaptiveKeys = defineKeys([]string{"signal", "max"}, []keyDefinition{
 	{"signal", nameValue, "The name under which the service reports."},
-	{"min", integerFrom(0), "The lowest limit. Default: 1."},
+	{"min", integerFrom(0), "The lowest limit. 0 allows a pause. Default: 1."},
 	{"max", integerFrom(1), "The highest limit."},
 	{"step", integerFrom(1), "Added to the limit while the service is healthy. Default: 10."},
 	{"factor", numberTo(0.999), "Multiplies the limit while the service is unhealthy. Default: 0.7."},
-	{"interval", durationValue, `The time between two changes. Default: "10s".`},
-	{"increase_below", thresholdKeys.schema, "The service is healthy if all reported values are below these."},
-	{"decrease_above", thresholdKeys.schema, "The service is unhealthy if a reported value is above these."},
+	{"interval", durationValue,
+		"The time between two changes, up to 30 minutes. Only the first report in each interval counts; it may be 10% early. " +
+			"Default: \"10s\"."},
+	{"increase_below", thresholdKeys.schema,
+		"The service is healthy if all reported values are below these. Default: `{ p99_ms = 200, errors = 0.01 }`."},
+	{"decrease_above", thresholdKeys.schema,
+		"The service is unhealthy if a reported value is above these. Default: `{ p99_ms = 500, errors = 0.05 }`."},
 })
 
 var thresholdKeys = defineKeys(nil, []keyDefinition{
@@ -145,8 +188,8 @@ var thresholdKeys = defineKeys(nil, []keyDefinition{
 var shedKeys = defineKeys([]string{"signal"}, []keyDefinition{
 	{"signal", nameValue, "The name under which the service reports its load."},
 	{"priority", schema.String, `The attribute that holds the priority. Default: "priority".`},
-	{"priorities", schema.Map(integerFrom(0)), "Names for priorities."},
+	{"priorities", schema.Map(integerFrom(0)), "Names for priorities, as in `{ checkout = 1, search = 3 }`."},
 	{"from", numberTo(maxLoad), "The load at which shedding starts. Default: 0.8."},
 	{"step", numberTo(maxLoad), "The difference in load between two priorities. Default: 0.1."},
-	{"stale", durationValue, `An older load is ignored. Default: "30s".`},
+	{"stale", durationValue, "The age at which a load is ignored, up to an hour. Default: \"30s\"."},
 })

@@ -62,10 +62,10 @@ func (p *Proxy) Metrics() prometheus.Collector {
 		r.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return float64(value.Load()) }))
 	}
 	gauge("clients", "Open client connections.", p.seats.taken)
-	gauge("relayed_clients", "Connections that are only relayed, and close when their node fails.", func() int { return int(p.stats.relayed.Load()) })
+	gauge("relayed_clients", "Connections that are only relayed, such as subscribers, and close when their node fails.", func() int { return int(p.stats.relayed.Load()) })
 	gauge("buffer_bytes", "Memory that counts against --max-buffers.", func() int { return int(p.buffers.Used()) })
 	gauge("nodes_up", "Nodes that answer the proxy's probes.", func() int { return p.nodes.view().nodesUp() })
-	gauge("can_resend", "1 if a node accepts connections, knows a leader and takes numbered batches.", func() int {
+	gauge("can_resend", "1 if a node accepts connections, knows a leader and takes numbered batches. An expired certificate shows here.", func() int {
 		if slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.numbered && !n.refuses }) {
 			return 1
 		}
@@ -74,16 +74,16 @@ func (p *Proxy) Metrics() prometheus.Collector {
 	gauge("clusters", "Clusters whose nodes answer. The proxy serves one of them.", func() int { return p.nodes.view().histories })
 	pools := &p.nodes.poolStats
 	gauge("pool_connections", "Connections to nodes, apart from those of the probes.", func() int { return int(pools.Connections.Load()) })
-	counter("pool_waits_total", "Requests that found no idle connection.", nil, &pools.Waits)
+	counter("pool_waits_total", "Requests that found no idle connection. Short waits are normal in a burst.", nil, &pools.Waits)
 	waited := prometheus.CounterOpts{Name: "limitd_proxy_pool_wait_seconds_total", Help: "Time for which requests have waited for a connection."}
 	r.MustRegister(prometheus.NewCounterFunc(waited, func() float64 { return time.Duration(pools.Waited.Load()).Seconds() }))
 	counter("grouped_batches_total", "Batches that shared a request with those of other clients.", nil, &p.stats.grouped)
 	counter("batches_total", "Batches that a node has answered.", nil, &p.stats.batches)
 	counter("resends_total", "Batches that were sent again, after a copy may have taken effect.", nil, &p.stats.resends)
-	counter("timeouts_total", "Batches that no leader decided in time, so that a node answered them as it could.", nil, &p.stats.timeouts)
+	counter("timeouts_total", "Batches that no leader decided in time, so that a node answered with an error or by on_error.", nil, &p.stats.timeouts)
 	counter("moves_total", "Sessions that have moved to another node.", nil, &p.stats.moves)
 	counter("refused_clients_total", "Connections that were refused at --max-clients.", nil, &p.stats.refused)
-	const failed = "Commands that the proxy has failed because no node answered."
+	const failed = "Commands that the proxy has failed because no node answered. The label is perhaps or no."
 	counter("failed_commands_total", failed, prometheus.Labels{"charged": "perhaps"}, &p.stats.inDoubt)
 	counter("failed_commands_total", failed, prometheus.Labels{"charged": "no"}, &p.stats.unsent)
 	return r

@@ -26,16 +26,16 @@ func keysAskedFor(r *http.Request) (int, error) {
 func (c collector) keysAndScripts(s scrape) {
 	for _, db := range c.Service.Databases(c.user) {
 		number := fmt.Sprint(db.DB)
-		s.gauge("keys", "Plain keys.", float64(db.Keys), "db", number)
-		s.gauge("keys_without_ttl", "Plain keys that never expire.", float64(db.Permanent), "db", number)
+		s.gauge(plainKeys, float64(db.Keys), number)
+		s.gauge(keysWithoutTTL, float64(db.Permanent), number)
 	}
 	keys, scripts := c.Service.OwnTraffic(c.user, c.busiest)
 	for _, k := range keys {
-		s.gauge("key_recent_calls", "Calls on a busy key in the last 5 to 10 minutes.", float64(k.Calls), "db", fmt.Sprint(k.NS), "key", policy.Quote(k.Key))
+		s.gauge(keyRecentCalls, float64(k.Calls), fmt.Sprint(k.NS), policy.Quote(k.Key))
 	}
 	for _, script := range scripts {
-		s.counter("script_runs_total", "Runs of a script on the leader.", script.Total.Calls, "script", script.SHA)
-		s.counter("script_errors_total", "Runs of a script that replied with an error.", script.Total.Errors, "script", script.SHA)
-		s.seconds("script_seconds_total", "Time that the leader has spent in a script.", script.Total.Nanos, "script", script.SHA)
+		s.counter(scriptRunsTotal, script.Total.Calls, script.SHA)
+		s.counter(scriptErrorsTotal, script.Total.Errors, script.SHA)
+		s.seconds(scriptSecondsTotal, script.Total.Nanos, script.SHA)
 	}
 }

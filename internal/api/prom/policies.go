@@ -12,14 +12,14 @@ import (
 func (c collector) policies(s scrape) {
 	doc, version := c.Service.Policies()
 	stats, st := c.Service.PolicyStats(), c.Service.Stats()
-	s.gauge("policy_version", "Version of the policy document that this node has applied.", float64(version))
-	s.gauge("waiters", "Calls that are blocked by WAIT.", float64(st.Waiters))
-	s.counter("hold_overruns_total", "Commits that charged more than was held.", st.Overruns)
-	s.counter("hold_late_commits_total", "Commits of holds that had expired.", st.LateCommits)
-	s.counter("holds_charged_on_expiry_total", "Holds that nobody settled, and that this node committed at their estimate.", st.ChargedOnExpiry)
-	s.counter("unrecorded_units_total", "Units that are missing from totals, because the leader had no room for them or on_error answered their calls.", st.Unrecorded)
-	s.counter("quota_leases_total", "Quota leases granted, without repeats.", st.Leases)
-	s.counter("quota_leased_units_total", "Units in those leases, including any that were returned later.", st.LeasedUnits)
+	s.gauge(policyVersion, float64(version))
+	s.gauge(waiters, float64(st.Waiters))
+	s.counter(holdOverrunsTotal, st.Overruns)
+	s.counter(holdLateCommitsTotal, st.LateCommits)
+	s.counter(holdsChargedOnExpiryTotal, st.ChargedOnExpiry)
+	s.counter(unrecordedUnitsTotal, st.Unrecorded)
+	s.counter(quotaLeasesTotal, st.Leases)
+	s.counter(quotaLeasedUnitsTotal, st.LeasedUnits)
 	for name, p := range doc.Policies {
 		if x, used := stats[name]; used && c.user.MayUsePolicy(name) {
 			s.policy(p, &x)
@@ -34,25 +34,25 @@ func (c collector) policies(s scrape) {
 			}
 		}
 		if visible {
-			s.counter("budget_exhausted_total", "Checks that a budget denied.", denied, "budget", name)
+			s.counter(budgetExhaustedTotal, denied, name)
 		}
 	}
 	for _, b := range c.Service.Budgets(c.user) {
-		s.gauge("budget_remaining", "Units left of a shared budget, less holds.", float64(b.Remaining), "budget", b.Budget, "limit", b.Limit)
-		s.gauge("budget_capacity", "Units of a shared budget when it is unused.", float64(b.Capacity), "budget", b.Budget, "limit", b.Limit)
+		s.gauge(budgetRemaining, float64(b.Remaining), b.Budget, b.Limit)
+		s.gauge(budgetCapacity, float64(b.Capacity), b.Budget, b.Limit)
 	}
 }
 
 func (s scrape) policy(p *policy.Policy, x *limiter.PolicyStats) {
 	for result, n := range map[string]uint64{"allowed": x.Allowed - x.Exempt, "exempt": x.Exempt, "denied": x.Denied, "invalid": x.Invalid, "error": x.Errors} {
-		s.counter("policy_checks_total", "Checks by policy and result.", n, "policy", p.Name, "result", result)
+		s.counter(policyChecksTotal, n, p.Name, result)
 	}
-	s.counter("policy_degraded_total", "Checks that on_error decided without the cluster.", x.Degraded, "policy", p.Name)
+	s.counter(policyDegradedTotal, x.Degraded, p.Name)
 	for _, rule := range p.Rules {
 		r := x.Rules[rule.Name]
 		for result, n := range map[string]uint64{"allowed": r.Allowed, "denied": r.Denied, "shadow": r.Shadow, "flagged": r.Flagged} {
 			if n > 0 || result == "denied" {
-				s.counter("policy_decisions_total", "Checks whose reply named a rule, and the rule's would-be denials.", n, "policy", p.Name, "rule", rule.Name, "result", result)
+				s.counter(policyDecisionsTotal, n, p.Name, rule.Name, result)
 			}
 		}
 	}
@@ -62,6 +62,5 @@ func (s scrape) policy(p *policy.Policy, x *limiter.PolicyStats) {
 			buckets[limiter.LatencyBounds[i].Seconds()] = count
 		}
 	}
-	desc := describe("policy_check_duration_seconds", "Time to decide a check, without WAIT.", []string{"policy", p.Name})
-	s <- prometheus.MustNewConstHistogram(desc, count, x.LatencySum.Seconds(), buckets)
+	s <- prometheus.MustNewConstHistogram(policyCheckDurationSeconds.with(p.Name), count, x.LatencySum.Seconds(), buckets)
 }

@@ -4,10 +4,7 @@ package prom
 
 import (
 	"fmt"
-	"math"
 	"net/http"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -76,45 +73,4 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.node(ch)
 	c.cluster(ch)
 	c.webhooks(ch)
-}
-
-// scrape receives samples. Its methods take labels as name, value, name, value.
-type scrape chan<- prometheus.Metric
-
-func (s scrape) counter(name, help string, v uint64, labels ...string) {
-	s <- prometheus.MustNewConstMetric(describe(name, help, labels), prometheus.CounterValue, float64(v))
-}
-
-// seconds is counter for a duration.
-func (s scrape) seconds(name, help string, nanos int64, labels ...string) {
-	s <- prometheus.MustNewConstMetric(describe(name, help, labels), prometheus.CounterValue, float64(nanos)/1e9)
-}
-
-func (s scrape) gauge(name, help string, v float64, labels ...string) {
-	s <- prometheus.MustNewConstMetric(describe(name, help, labels), prometheus.GaugeValue, v)
-}
-
-func (s scrape) flag(name, help string, on bool) {
-	v := 0.0
-	if on {
-		v = 1
-	}
-	s.gauge(name, help, v)
-}
-
-// histogram exports cumulative counts by powers of two of a microsecond, from 16 µs to 8.4 s.
-func (s scrape) histogram(name, help string, upTo []uint64, seconds float64, labels ...string) {
-	buckets := map[float64]uint64{}
-	for i := 4; i <= 23; i++ {
-		buckets[math.Ldexp(1, i)/1e6] = upTo[i]
-	}
-	s <- prometheus.MustNewConstHistogram(describe(name, help, labels), upTo[len(upTo)-1], seconds, buckets)
-}
-
-func describe(name, help string, pairs []string) *prometheus.Desc {
-	labels := prometheus.Labels{}
-	for p := range slices.Chunk(pairs, 2) {
-		labels[p[0]] = strings.ToValidUTF8(p[1], "\uFFFD")
-	}
-	return prometheus.NewDesc("limitd_"+name, help, nil, labels)
 }

@@ -113,7 +113,7 @@ func (s *stats) report(now time.Time) (map[string]board.Row, []int) {
 func (m *Mirror) Metrics() []prometheus.Collector {
 	calls := func(result string, count *int64) prometheus.Collector {
 		opts := prometheus.CounterOpts{
-			Name: "limitd_proxy_mirror_calls_total", Help: "Calls for the store that does not answer.",
+			Name: "limitd_proxy_mirror_calls_total", Help: "With --mirror: calls for the second store. The result is mirrored, dropped or error.",
 			ConstLabels: prometheus.Labels{"result": result},
 		}
 		return prometheus.NewCounterFunc(opts, func() float64 {
@@ -122,7 +122,7 @@ func (m *Mirror) Metrics() []prometheus.Collector {
 			return float64(*count)
 		})
 	}
-	opts := prometheus.GaugeOpts{Name: "limitd_proxy_mirror_switched", Help: "1 while limitd answers, and 0 while Redis does."}
+	opts := prometheus.GaugeOpts{Name: "limitd_proxy_mirror_switched", Help: "With --mirror: 1 while limitd answers, and 0 while Redis does."}
 	switched := prometheus.NewGaugeFunc(opts, func() float64 {
 		if m.Answering() == switches.Limitd {
 			return 1
