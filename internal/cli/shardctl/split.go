@@ -166,7 +166,14 @@ func (s *Split) estimate(ctx context.Context, source string) error {
 	if err != nil {
 		return err
 	}
-	pause := (writing*time.Since(began) + 50*time.Millisecond).Round(10 * time.Millisecond)
+	copying := writing * time.Since(began)
+	old, errOld := s.c.info(ctx, source)
+	fresh, errFresh := s.c.info(ctx, s.To)
+	if err := errors.Join(errOld, errFresh); err != nil {
+		return err
+	}
+	lag := time.Duration(old.Now - fresh.Now) // see awaitTime
+	pause := (max(copying, lag) + 50*time.Millisecond).Round(10 * time.Millisecond)
 	if pause > MaxPause && !s.AllowPause {
 		return fmt.Errorf("%d keys would pause for about %v, and their calls fail after the proxy's --timeout; pass --allow-pause to accept that", keys, pause)
 	}

@@ -15,7 +15,7 @@ import (
 // How far a new shard's clock may be from its source's. A lead refills the moving keys early, and a lag prolongs their pause.
 const (
 	maxLead = 100 * time.Millisecond
-	maxLag  = 500 * time.Millisecond
+	maxLag  = 2 * callTimeout // it lags by as long as INIT took to arrive
 )
 
 // startCluster has empty nodes form a cluster on the source's clock, unless they have. It fails if that cluster
