@@ -92,7 +92,7 @@ func (r runner) detect(name string) (string, error) {
 		return "", err
 	}
 	pkg := filepath.Join("limitd", d.Package)
-	compile := []string{"test", "-c", "-vet=off", "-tags=slow"}
+	compile := []string{"test", "-c", "-vet=off", "-tags=slow,shards"}
 	patched := filepath.Join(r.dir, "patched.test")
 	if err := r.build(d, patched, pkg, compile...); err != nil {
 		return "", err
@@ -124,7 +124,8 @@ func (r runner) findFailure(d *defect.Defect, binary string) ([]string, error) {
 		if seed > 0 {
 			flags = append([]string{"-seeds", "1", "-seed", strconv.Itoa(seed)}, flags...)
 		}
-		out, err := r.test(d, binary, flags)
+		// An end-to-end test builds limitd itself.
+		out, err := r.test(d, binary, flags, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+r.overlay())
 		if err == nil {
 			continue
 		}
@@ -140,13 +141,17 @@ func (r runner) findFailure(d *defect.Defect, binary string) ([]string, error) {
 }
 
 // test runs a defect's test in a test binary, and returns its output.
-func (r runner) test(d *defect.Defect, binary string, flags []string) (string, error) {
+func (r runner) test(d *defect.Defect, binary string, flags []string, env ...string) (string, error) {
 	cmd := exec.Command(binary, append([]string{"-test.run=^" + d.Test + "$", "-test.timeout=5m"}, flags...)...)
 	cmd.Dir = filepath.Join(r.root, d.Package)
 	cmd.Env = append(os.Environ(), "RAPID_SEED=1", "RAPID_NOFAILFILE=1")
+	cmd.Env = append(cmd.Env, env...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
+
+// overlay is the file that plants the defect that was built last.
+func (r runner) overlay() string { return filepath.Join(r.dir, "overlay.json") }
 
 // build runs a go command that writes a binary. d is the defect to plant, or nil.
 func (r runner) build(d *defect.Defect, binary, pkg string, args ...string) error {
@@ -159,11 +164,10 @@ func (r runner) build(d *defect.Defect, binary, pkg string, args ...string) erro
 		if err != nil {
 			return err
 		}
-		overlay := filepath.Join(r.dir, "overlay.json")
-		if err := os.WriteFile(overlay, text, 0o600); err != nil {
+		if err := os.WriteFile(r.overlay(), text, 0o600); err != nil {
 			return err
 		}
-		args = append(args, "-overlay", overlay)
+		args = append(args, "-overlay", r.overlay())
 	}
 	if out, err := exec.Command("go", append(args, "-o", binary, pkg)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", pkg, err, out)
