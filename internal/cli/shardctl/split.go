@@ -160,7 +160,7 @@ func (s *Split) addShard(ctx context.Context, next shards.Map, lost shards.Shard
 
 // estimate rehearses the copy without writing, and refuses a long pause.
 func (s *Split) estimate(ctx context.Context, source string) error {
-	const writing = 4 // about how much longer the copy takes if the new shard commits it
+	const writing = 4 // how much longer the real copy takes; the benchmark shards-million-moving prints both times
 	began := time.Now()
 	keys, err := s.c.copyKeys(ctx, source, s.To, s.Map.Version, true)
 	if err != nil {
