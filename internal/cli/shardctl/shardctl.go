@@ -25,6 +25,9 @@ const callTimeout = 5 * time.Second
 type Cluster struct {
 	given client.Client // leads to one shard, and has the credentials for all
 
+	opened      time.Time
+	sourceEpoch int64 // the cluster time of a split's source at opened, at most
+
 	mu    sync.Mutex
 	conns map[string]*conn
 }
@@ -38,7 +41,9 @@ type conn struct {
 const givenAddr = ""
 
 // Open returns the cluster without connecting to it.
-func Open(given client.Client) *Cluster { return &Cluster{given: given, conns: map[string]*conn{}} }
+func Open(given client.Client) *Cluster {
+	return &Cluster{given: given, opened: time.Now(), conns: map[string]*conn{}}
+}
 
 // call sends a command to the shard at an address. The connection stays open, so that a pause needs no handshake.
 func (c *Cluster) call(ctx context.Context, addr string, args ...any) (any, error) {

@@ -24,15 +24,17 @@ func (c *Cluster) startCluster(ctx context.Context, source, to, resumed string) 
 	if _, err := c.call(ctx, to, "PING"); err != nil { // connects before the clock is read
 		return fresh, err
 	}
+	asked := time.Now()
 	old, err := c.info(ctx, source)
 	if err != nil {
 		return fresh, err
 	}
+	c.sourceEpoch = max(c.sourceEpoch, old.Now-int64(asked.Sub(c.opened)))
 	if _, err := c.call(ctx, to, "RL.CLUSTER", "INIT", "TIME", old.Now); err != nil {
 		return fresh, err
 	}
-	var infos [3]shards.Info
-	for i, addr := range []string{source, to, source} {
+	var infos [2]shards.Info
+	for i, addr := range []string{source, to} {
 		infos[i], err = c.info(ctx, addr)
 		if err != nil {
 			return fresh, err
@@ -42,7 +44,7 @@ func (c *Cluster) startCluster(ctx context.Context, source, to, resumed string) 
 	if fresh.Cluster == resumed {
 		return fresh, nil
 	}
-	if err := checkTarget(infos[0], fresh, infos[2].Now); err != nil {
+	if err := checkTarget(infos[0], fresh, c.sourceEpoch+int64(time.Since(c.opened))); err != nil {
 		return fresh, fmt.Errorf("--to %s: %w", to, err)
 	}
 	_, err = c.call(ctx, to, "RL.CLUSTER", "CALENDAR", old.Offset/1e6)
@@ -67,7 +69,8 @@ func isUnused(source, fresh shards.Info) bool {
 	return fresh.Keys == 0 && fresh.Obstacle == ""
 }
 
-// checkTarget compares a cluster with the source, whose time was later when it had answered.
+// checkTarget compares a cluster with the source. later is the time that the source would have now without its recent
+// failovers. Each of them loses a little, which the new shard may regain, as a later leader may.
 func checkTarget(source, fresh shards.Info, later int64) error {
 	switch {
 	case !isUnused(source, fresh):

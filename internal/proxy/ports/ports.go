@@ -156,7 +156,11 @@ func (ps *Ports) admit(shard int, st link.Status) error {
 			}
 		}
 	}
-	if ps.newest.ID != "" && st.History.Known() && ps.newest.Find(st.History.String()) != shard {
+	switch {
+	case ps.newest.ID == "" || !st.History.Known():
+	case st.Shards == nil: // it would serve every key
+		return errors.New("the node has no shard map; if that lasts, run limitd shard list")
+	case ps.newest.Find(st.History.String()) != shard:
 		return errors.New("the map names another cluster for this shard; if it has been restored or recovered, run limitd shard repair")
 	}
 	return nil
