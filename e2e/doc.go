@@ -21,6 +21,8 @@
 //	sick        sick         Flask and Express, while nodes are slow or have no quorum
 //	mirror      e2e          a switch from Redis and back
 //	            mirror       the same with Flask and Express, kills and a sick cluster
+//	shards      e2e          one split, under go-redis
+//	            shards       six cluster clients while one shard grows to four, and faults in a split
 //	kubernetes  kubernetes   the Helm chart on Kubernetes, with a harness of its own
 //
 // The folder clients is a program that runs real Redis clients, and jvm has the Java drivers.

@@ -245,7 +245,12 @@ func watchKeys(c *client, dst []byte, args [][]byte) (_ []byte, err error) {
 		return redcon.AppendError(dst, "ERR WATCH inside MULTI is not allowed"), nil
 	}
 	w, db := &c.watching, uint8(c.db.Load())
-	defer func() { w.failed = w.failed || err != nil }()
+	defer func() {
+		// After a redirect, a client returns the connection to its pool without UNWATCH.
+		if err != nil && !isRedirect(err.Error()) {
+			w.failed = true
+		}
+	}()
 	body := &limiter.Body{Args: append([][]byte{[]byte(limiter.CommandWatch)}, args[1:]...)}
 	reply, err := c.srv.svc.Run(c.user(), limiter.Call{Op: limiter.Command, NS: db, Body: body})
 	for i, key := range args[1:min(len(args), 1+len(reply.Items))] {

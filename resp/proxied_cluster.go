@@ -41,23 +41,28 @@ func (f *front) topology(v *limiter.Shard) (all topology) {
 	if v != nil {
 		state = v.State
 	}
-	if state.Step == shards.Planned && state.Arriving(state.Self) { // a client comes only after the source has handed over
-		state.Map = state.HandOver()
-	}
 	for i, s := range state.Shards {
 		m := f.master(i)
 		m.self = i == state.Self
-		if s.Slots.Len() > 0 {
-			all = append(all, group{m.id, s.Slots, []member{m}})
-		}
+		all = append(all, group{m.id, s.Slots, []member{m}})
 	}
+	if state.Step == shards.Planned {
+		// The source may already redirect to the new shard. ioredis and Lettuce would close their connection to it if it
+		// were missing here, and resend or fail the calls that wait on it. CLUSTER SLOTS can list it only as a replica.
+		source, added := &all[state.Source], all[state.Last()].members[0]
+		added.leader = false
+		source.members = append(source.members, added)
+	}
+	all = slices.DeleteFunc(all, func(g group) bool { return g.slots.Len() == 0 })
 	slices.SortFunc(all, func(a, b group) int { return a.slots.Start - b.slots.Start })
 	return all
 }
 
+func isRedirect(text string) bool { return strings.HasPrefix(text, "MOVED") }
+
 // redirect completes the error for a key of another shard, and returns any other as it is. f may be nil.
 func (f *front) redirect(text string) string {
-	if !strings.HasPrefix(text, "MOVED") {
+	if !isRedirect(text) {
 		return text
 	}
 	var slot, shard int

@@ -25,10 +25,10 @@ func TestGlideStoreKeepsItsFunctions(t *testing.T) {
 	c.StartAll()
 	follower := c.Others(c.Leader())[0]
 	framework.Eventually(t, time.Minute, "the feature level", func() bool { return follower.Client.FunctionFlush(t.Context()).Err() == nil })
-	start := func(address, mode string) *lineDriver {
-		return startLineDriver(t, node, "node/glide.mjs", framework.PortOf(address), mode)
+	start := func(address, mode string) *framework.Driver {
+		return framework.StartDriver(t, node, "node/glide.mjs", framework.PortOf(address), mode)
 	}
-	drivers := map[string]*lineDriver{
+	drivers := map[string]*framework.Driver{
 		"follower": start(follower.Addr, "standalone"),
 		"proxy":    start(pages.StartProxy(t, c), "standalone"),
 		"cluster":  start(shard[follower], "cluster"),
@@ -38,7 +38,7 @@ func TestGlideStoreKeepsItsFunctions(t *testing.T) {
 		for route, d := range drivers {
 			for step := range strings.SplitSeq(steps, ", ") {
 				operation, want, _ := strings.Cut(step, "=")
-				if got := d.ask("glide", operation, route); got != want {
+				if got := d.Ask("glide", operation, route); got != want {
 					t.Fatalf("%s, %s: got %s", route, step, got)
 				}
 			}
@@ -52,7 +52,7 @@ func TestGlideStoreKeepsItsFunctions(t *testing.T) {
 
 	c.Leader().Kill()
 	for route, d := range drivers {
-		framework.Eventually(t, time.Minute, "the count, by way of the "+route, func() bool { return d.ask("glide", "peek", route) == "2" })
+		framework.Eventually(t, time.Minute, "the count, by way of the "+route, func() bool { return d.Ask("glide", "peek", route) == "2" })
 	}
 	run("hit=allow 3, hit=deny 4")
 }

@@ -3,18 +3,11 @@
 package libraries
 
 import (
-	"bufio"
-	"context"
 	"encoding/json"
-	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -39,64 +32,6 @@ func launchServer(t *testing.T, program string, args ...string) string {
 		return err == nil || redis.HasErrorPrefix(err, "NOAUTH")
 	})
 	return at
-}
-
-var maven struct {
-	sync.Mutex
-	built map[string]bool
-}
-
-// javaProgram builds a Maven project once, and returns the command that runs one of its classes.
-func javaProgram(t *testing.T, dir, class string) []string {
-	t.Helper()
-	maven.Lock()
-	defer maven.Unlock()
-	dir, _ = filepath.Abs(dir)
-	if !maven.built[dir] {
-		if out, err := exec.Command(testenv.Program(t, "mvn"), "-B", "-q", "-f", dir+"/pom.xml").CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-		if maven.built == nil {
-			maven.built = map[string]bool{}
-		}
-		maven.built[dir] = true
-	}
-	return []string{testenv.Program(t, "java"), "-XX:TieredStopAtLevel=1", "-cp", dir + "/target/classes:" + dir + "/target/dependency/*", class}
-}
-
-// lineDriver is a program in libraries/, whose README has the protocol.
-type lineDriver struct {
-	t     *testing.T
-	names []string
-	in    io.Writer
-	out   *bufio.Scanner
-	log   framework.Output
-}
-
-func startLineDriver(t *testing.T, argv ...string) *lineDriver {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-	d, cmd := &lineDriver{t: t}, exec.CommandContext(ctx, argv[0], argv[1:]...)
-	d.in, _ = cmd.StdinPipe()
-	out, _ := cmd.StdoutPipe()
-	d.out, cmd.Stderr = bufio.NewScanner(out), &d.log
-	t.Cleanup(func() { cancel(); cmd.Wait() })
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	d.names = strings.Fields(d.line())
-	return d
-}
-
-func (d *lineDriver) line() string {
-	if !d.out.Scan() {
-		d.t.Fatalf("the driver of %q ended:\n%s", d.names, d.log.String())
-	}
-	return d.out.Text()
-}
-
-func (d *lineDriver) ask(name, operation, key string) string {
-	fmt.Fprintln(d.in, name, operation, key)
-	return d.line()
 }
 
 func nodeWithLibraries(t *testing.T) string {

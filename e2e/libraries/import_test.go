@@ -69,17 +69,17 @@ func TestLibrariesImport(t *testing.T) {
 
 func importContinuesCounts(t *testing.T, im importRun) {
 	source := launchRedis(t)
-	before := startLineDriver(t, framework.NeedPython(t), "python_limits.py", framework.PortOf(source))
-	after := startLineDriver(t, framework.NeedPython(t), "python_limits.py", framework.PortOf(im.to.Addr))
-	hit := func(d *lineDriver, want string) {
+	before := framework.StartDriver(t, framework.NeedPython(t), "python_limits.py", framework.PortOf(source))
+	after := framework.StartDriver(t, framework.NeedPython(t), "python_limits.py", framework.PortOf(im.to.Addr))
+	hit := func(d *framework.Driver, want string) {
 		t.Helper()
-		for _, name := range d.names {
-			if got := d.ask(name, "hit", name); got != want {
+		for _, name := range d.Names() {
+			if got := d.Ask(name, "hit", name); got != want {
 				t.Errorf("%s: %q, want %q", name, got, want)
 			}
 		}
 	}
-	args, n := []string{"redis://" + source, "--match", "LIMITER*"}, fmt.Sprint(len(before.names))
+	args, n := []string{"redis://" + source, "--match", "LIMITER*"}, fmt.Sprint(len(before.Names()))
 	hit(before, "allow 2")
 	im.want(0, "copied="+n, append(args, "--dry-run")...)
 	framework.WantReply(t, im.to.Client, "[]", "KEYS", "LIMITER*")

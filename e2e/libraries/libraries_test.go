@@ -16,11 +16,9 @@ import (
 
 // libraryDriver runs the operations of libraries/README.md.
 type libraryDriver interface {
-	libraries() []string
-	ask(name, operation, key string) string
+	Names() []string
+	Ask(name, operation, key string) string
 }
-
-func (d *lineDriver) libraries() []string { return d.names }
 
 // Unmodified libraries answer on a follower as on Redis, and keep their counts and loaded
 // scripts when the leader is killed.
@@ -30,7 +28,7 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 		{nodeWithLibraries(t), "node/libraries.mjs"}, {framework.NeedPython(t), "python_limits.py"},
 		{testenv.Program(t, "ruby"), "rack_attack.rb"}, {goDriver},
 		{testenv.Program(t, "python3-limits"), "python_limits.py"}, {testenv.Program(t, "python3-limits"), "python_flask.py"},
-		javaProgram(t, "../jvm/drivers", "Libraries"),
+		framework.JavaProgram(t, "../jvm/drivers", "Libraries"),
 	}
 	if out, err := exec.Command("go", "-C", "go", "build", "-o", goDriver).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -44,19 +42,19 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 	framework.Eventually(t, time.Minute, "the feature level", func() bool { return follower.Client.SAdd(t.Context(), "ready", 1).Err() == nil })
 	var pairs [][2]libraryDriver
 	for _, argv := range programs {
-		pairs = append(pairs, [2]libraryDriver{startLineDriver(t, append(argv, framework.PortOf(reference))...), startLineDriver(t, append(argv, framework.PortOf(follower.Addr))...)})
+		pairs = append(pairs, [2]libraryDriver{framework.StartDriver(t, append(argv, framework.PortOf(reference))...), framework.StartDriver(t, append(argv, framework.PortOf(follower.Addr))...)})
 	}
 	pairs = append(pairs, [2]libraryDriver{startTraefikDriver(t, reference), startTraefikDriver(t, follower.Addr)})
 	// A step is an operation, or a hit that must have the given result.
 	run := func(only, key, steps string) {
 		for _, pair := range pairs {
-			for _, name := range pair[0].libraries() {
+			for _, name := range pair[0].Names() {
 				if !strings.Contains(name, only) {
 					continue
 				}
 				for i, step := range strings.Fields(steps) {
 					operation, result, _ := strings.Cut(step, "=")
-					want, got := pair[0].ask(name, operation, key+name), pair[1].ask(name, operation, key+name)
+					want, got := pair[0].Ask(name, operation, key+name), pair[1].Ask(name, operation, key+name)
 					if got != want || !strings.HasPrefix(got, result) || strings.HasPrefix(got, "error") {
 						t.Errorf("%s, %s step %d, %s: %q on Redis, %q on limitd", name, key, i, step, want, got)
 					}
@@ -67,7 +65,7 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 	run("", "first:", "hit=allow peek hit=allow hit=allow hit=deny hit=deny peek refund peek hit reset hit peek")
 	handoff := func() {
 		for i, port := range []string{framework.PortOf(reference), framework.PortOf(second.Addr)} {
-			if got := pairs[0][i].ask("bottleneck", "handoff", port); got != "first,second" {
+			if got := pairs[0][i].Ask("bottleneck", "handoff", port); got != "first,second" {
 				t.Errorf("bottleneck's jobs on port %s: %s", port, got)
 			}
 		}
@@ -100,7 +98,7 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 
 	page, _ := os.ReadFile("../../docs/libraries.md")
 	for _, pair := range pairs {
-		for _, name := range pair[0].libraries() {
+		for _, name := range pair[0].Names() {
 			if name, _, _ = strings.Cut(name, ","); !strings.Contains(string(page), "| "+name+" |") {
 				t.Errorf("docs/libraries.md does not list %s", name)
 			}

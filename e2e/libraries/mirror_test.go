@@ -58,7 +58,7 @@ func TestLibrariesUnderTheMirror(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, source string, start func(string) libraryDriver) {
 		m := startMirrored(t, source)
 		d := start(m.proxy)
-		names := slices.DeleteFunc(d.libraries(), func(name string) bool { return name == "bottleneck" })
+		names := slices.DeleteFunc(d.Names(), func(name string) bool { return name == "bottleneck" })
 		hit := func(user, results string) {
 			t.Helper()
 			for _, name := range names {
@@ -85,16 +85,16 @@ func TestLibrariesUnderTheMirror(t *testing.T) {
 // bottleneck ignores the error of SUBSCRIBE, so the report must give the reason.
 func TestLibrariesMirrorRefusesBottleneck(t *testing.T) {
 	m := startMirrored(t, launchRedis(t))
-	startLineDriver(t, nodeWithLibraries(t), "node/libraries.mjs", framework.PortOf(m.proxy)).ask("bottleneck", "hit", "ann")
+	framework.StartDriver(t, nodeWithLibraries(t), "node/libraries.mjs", framework.PortOf(m.proxy)).Ask("bottleneck", "hit", "ann")
 	m.awaitReport("does not support SUBSCRIBE")
 }
 
 func TestLibrariesPyrateUnderTheMirror(t *testing.T) {
 	m := startMirrored(t, launchRedis(t))
-	d := startLineDriver(t, testenv.Program(t, "python3-limits"), "python_pyrate.py", framework.PortOf(m.proxy))
+	d := framework.StartDriver(t, testenv.Program(t, "python3-limits"), "python_pyrate.py", framework.PortOf(m.proxy))
 	put := func(want string) {
 		t.Helper()
-		if got := d.ask("pyrate-limiter", "put", "10"); got != want {
+		if got := d.Ask("pyrate-limiter", "put", "10"); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -109,7 +109,7 @@ func TestLibrariesSpringCloudGatewayUnderTheMirror(t *testing.T) {
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer app.Close()
 	m := startMirrored(t, launchRedis(t))
-	site := startSpring(t, javaProgram(t, "../jvm/gateway", "gateway.Gateway"), "app="+app.URL, "spring.data.redis.port="+framework.PortOf(m.proxy))
+	site := startSpring(t, framework.JavaProgram(t, "../jvm/gateway", "gateway.Gateway"), "app="+app.URL, "spring.data.redis.port="+framework.PortOf(m.proxy))
 	admit := func(n int) {
 		for range n {
 			if status, body := framework.Fetch(site + "/api/a?user=ann"); status != http.StatusOK {

@@ -88,13 +88,13 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 			return strconv.Itoa(n)
 		}
 	}
-	for _, argv := range [][]string{{nodeWithLibraries(t), "node/modes.mjs"}, {testenv.Program(t, "python3-redis7"), "python_modes.py"}, javaProgram(t, "../jvm/drivers", "Modes")} {
-		d := startLineDriver(t, append(argv, ca.CertFile, password, framework.PortOf(shard[seed]), strings.Join(sentinelPorts, ","))...)
-		if slices.Contains(d.names, "redis-py/cluster") {
+	for _, argv := range [][]string{{nodeWithLibraries(t), "node/modes.mjs"}, {testenv.Program(t, "python3-redis7"), "python_modes.py"}, framework.JavaProgram(t, "../jvm/drivers", "Modes")} {
+		d := framework.StartDriver(t, append(argv, ca.CertFile, password, framework.PortOf(shard[seed]), strings.Join(sentinelPorts, ","))...)
+		if slices.Contains(d.Names(), "redis-py/cluster") {
 			routesKeylessCommands(t, d)
 		}
-		for _, name := range d.names {
-			hit[name] = func() string { return d.ask(name, "hit", name) }
+		for _, name := range d.Names() {
+			hit[name] = func() string { return d.Ask(name, "hit", name) }
 		}
 	}
 	count := func(want string, patience time.Duration) {
@@ -162,7 +162,7 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	}
 }
 
-func routesKeylessCommands(t *testing.T, d *lineDriver) {
+func routesKeylessCommands(t *testing.T, d *framework.Driver) {
 	for _, step := range [][2]string{
 		{`RL.POLICY,SET,policy.p.rule=[]`, "1"},
 		{"RL.CHECK,p,HOLD,a,1m", "[1, "},
@@ -173,7 +173,7 @@ func routesKeylessCommands(t *testing.T, d *lineDriver) {
 		{"RL.USAGE,p", "["},
 		{"RL.BAN,LIST", "["},
 	} {
-		if got := d.ask("redis-py/cluster", "call", step[0]); !strings.HasPrefix(got, step[1]) {
+		if got := d.Ask("redis-py/cluster", "call", step[0]); !strings.HasPrefix(got, step[1]) {
 			t.Errorf("%s: %s", step[0], got)
 		}
 	}
@@ -182,16 +182,16 @@ func routesKeylessCommands(t *testing.T, d *lineDriver) {
 // Redisson, with its default settings for a single server, gets no error and is charged once for each call
 // through limitd proxy, while one leader is killed and the next falls silent.
 func TestLibrariesRedissonThroughTheProxy(t *testing.T) {
-	program := javaProgram(t, "../jvm/drivers", "Libraries")
+	program := framework.JavaProgram(t, "../jvm/drivers", "Libraries")
 	c := framework.NewCluster(t, 3, "")
 	c.StartAll()
-	d := startLineDriver(t, append(program, framework.PortOf(pages.StartProxy(t, c)))...)
+	d := framework.StartDriver(t, append(program, framework.PortOf(pages.StartProxy(t, c)))...)
 	keys := 0
 	exhaust := func(n int) {
 		for range n {
 			keys++
 			for _, want := range []string{"allow 2", "allow 1", "allow 0", "deny 0"} {
-				if got := d.ask("Redisson", "hit", fmt.Sprint("key", keys)); got != want {
+				if got := d.Ask("Redisson", "hit", fmt.Sprint("key", keys)); got != want {
 					t.Fatalf("key %d: %s, want %s", keys, got, want)
 				}
 			}

@@ -26,14 +26,16 @@ func forEachDriver(t *testing.T, test func(t *testing.T, source string, start fu
 		"flask":   {testenv.Program(t, "python3-limits"), "python_flask.py"},
 		"ruby":    {testenv.Program(t, "ruby"), "rack_attack.rb"},
 		"go":      {goDriver},
-		"java":    javaProgram(t, "../jvm/drivers", "Libraries"),
+		"java":    framework.JavaProgram(t, "../jvm/drivers", "Libraries"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := "redis-server"
 			if name == "glide" { // its functions use the table server, which Redis lacks
 				server = "valkey-server"
 			}
-			test(t, launchServer(t, server), func(store string) libraryDriver { return startLineDriver(t, append(argv, framework.PortOf(store))...) })
+			test(t, launchServer(t, server), func(store string) libraryDriver {
+				return framework.StartDriver(t, append(argv, framework.PortOf(store))...)
+			})
 		})
 	}
 	t.Run("traefik", func(t *testing.T) {
@@ -78,7 +80,7 @@ func checkPatterns(t *testing.T, store framework.Client, name string) {
 func wantHits(t *testing.T, d libraryDriver, name, key, results string) {
 	t.Helper()
 	for i, want := range strings.Fields(results) {
-		if got := d.ask(name, "hit", key); !strings.HasPrefix(got, want) {
+		if got := d.Ask(name, "hit", key); !strings.HasPrefix(got, want) {
 			t.Errorf("%s, key %s, hit %d: %q, want %s", name, key, i+1, got, want)
 		}
 	}
@@ -87,7 +89,7 @@ func wantHits(t *testing.T, d libraryDriver, name, key, results string) {
 func TestLibrariesKeyPatterns(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, source string, start func(string) libraryDriver) {
 		d, store := start(source), framework.Dial(t, source)
-		for _, name := range d.libraries() {
+		for _, name := range d.Names() {
 			framework.WantReply(t, store, "OK", "FLUSHALL")
 			wantHits(t, d, name, "quota:ann", "allow allow allow deny")
 			checkPatterns(t, store, name)
@@ -100,8 +102,8 @@ func TestLibrariesImportAdvice(t *testing.T) {
 	to := framework.StartPatientCluster(t, 1).Leader()
 	framework.Eventually(t, time.Minute, "the feature level", func() bool { return to.Client.SAdd(t.Context(), "ready", 1).Err() == nil })
 	im, source := importRun{t, to}, launchRedis(t)
-	on := func(store string, argv []string) *lineDriver {
-		return startLineDriver(t, append(argv, framework.PortOf(store))...)
+	on := func(store string, argv []string) *framework.Driver {
+		return framework.StartDriver(t, append(argv, framework.PortOf(store))...)
 	}
 	advised := func(text string) string {
 		found := regexp.MustCompile(`--match '(.+?)'`).FindStringSubmatch(text)
@@ -117,7 +119,7 @@ func TestLibrariesImportAdvice(t *testing.T) {
 	im.want(0, "copied=1", "redis://"+source, "--match", advised(help))
 	wantHits(t, on(to.Addr, flask), "Flask-Limiter,fixed-window", "ann", "deny")
 
-	java := javaProgram(t, "../jvm/drivers", "Libraries")
+	java := framework.JavaProgram(t, "../jvm/drivers", "Libraries")
 	wantHits(t, on(source, java), "Redisson", "quota:ann", "allow allow allow")
 	args := []string{"redis://" + source, "--match", "quota:*"}
 	_, warning := im.want(0, "copied=1", args...)

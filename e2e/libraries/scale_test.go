@@ -34,24 +34,24 @@ func TestLibrariesAtScale(t *testing.T) {
 	}
 
 	t.Run("bottleneck", func(t *testing.T) {
-		d := startLineDriver(t, node, "node/libraries.mjs", framework.PortOf(follower.Addr))
-		if got := d.ask("bottleneck", "group", "1000"); got != "2000,1000" {
-			t.Errorf("jobs done and keys listed: %s\n%s", got, d.log.String())
+		d := framework.StartDriver(t, node, "node/libraries.mjs", framework.PortOf(follower.Addr))
+		if got := d.Ask("bottleneck", "group", "1000"); got != "2000,1000" {
+			t.Errorf("jobs done and keys listed: %s\n%s", got, d.Log.String())
 		}
 	})
 	t.Run("upstash", func(t *testing.T) {
-		d := startLineDriver(t, node, "upstash/scale.mjs", urls[follower]+"/upstash", "token", "base64")
+		d := framework.StartDriver(t, node, "upstash/scale.mjs", urls[follower]+"/upstash", "token", "base64")
 		for _, step := range [][3]string{
 			{"cold", "500", "300"},
 			{"protect", "1400", `["true","denyList","true","denyList",1399]`},
 			{"protect", "70000", `["true","denyList","true","denyList",69999]`},
 		} {
-			if got := d.ask("scale", step[0], step[1]); got != step[2] {
+			if got := d.Ask("scale", step[0], step[1]); got != step[2] {
 				t.Errorf("%s %s: %s, want %s", step[0], step[1], got, step[2])
 			}
 		}
-		reference := startLineDriver(t, node, "upstash/scale.mjs", upstashOnRedis(t), "token", "none")
-		want, got := reference.ask("scale", "analytics", "200"), d.ask("scale", "analytics", "200")
+		reference := framework.StartDriver(t, node, "upstash/scale.mjs", upstashOnRedis(t), "token", "none")
+		want, got := reference.Ask("scale", "analytics", "200"), d.Ask("scale", "analytics", "200")
 		if got != want || !strings.HasPrefix(got, `[200,{"success":6,"blocked":4},`) {
 			t.Errorf("analytics\n Redis: %s\nlimitd: %s", want, got)
 		}
@@ -65,10 +65,10 @@ func TestPyrateLimiterTakesLargeWeights(t *testing.T) {
 	c.StartAll()
 	follower := c.Others(c.Leader())[0]
 	framework.Eventually(t, time.Minute, "the feature level", func() bool { return follower.Client.SAdd(t.Context(), "ready", 1).Err() == nil })
-	d := startLineDriver(t, python, "python_pyrate.py", framework.PortOf(follower.Addr))
+	d := framework.StartDriver(t, python, "python_pyrate.py", framework.PortOf(follower.Addr))
 	step := func(operation, number, want string) {
 		t.Helper()
-		if got := d.ask("pyrate-limiter", operation, number); got != want {
+		if got := d.Ask("pyrate-limiter", operation, number); got != want {
 			t.Fatalf("%s %s: result and count %s, want %s", operation, number, got, want)
 		}
 	}

@@ -78,7 +78,7 @@ func (n *gatewayCounts) exhaust(t *testing.T, site string, halfway func()) {
 
 // One application keeps its limit of 1,000 on Redis, and through limitd proxy with the manual's properties while the leader is lost.
 func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
-	program := javaProgram(t, "../jvm/gateway", "gateway.Gateway")
+	program := framework.JavaProgram(t, "../jvm/gateway", "gateway.Gateway")
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer app.Close()
 
@@ -118,7 +118,7 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 }
 
 func TestLibrariesSpringExample(t *testing.T) {
-	program := javaProgram(t, "../../examples/spring", "example.Login")
+	program := framework.JavaProgram(t, "../../examples/spring", "example.Login")
 	c := framework.StartPatientCluster(t, 1)
 	document := framework.ReadText(t, "../../examples/policies/01-login.toml")
 	framework.Eventually(t, time.Minute, "the policy is applied", func() bool { return c.Nodes[0].Client.Do(t.Context(), "RL.POLICY", "SET", document).Err() == nil })

@@ -40,13 +40,13 @@ func startTraefikDriver(t *testing.T, store string) traefikDriver {
 	framework.LaunchProgram(t, testenv.Program(t, "traefik"), []string{"HOME=" + dir}, dir, "traefik", "--entrypoints.web.address="+listen,
 		"--providers.file.filename="+file, "--ping.manualrouting", "--ping.entrypoint=web", "--global.checknewversion=false", "--global.sendanonymoususage=false")
 	d := traefikDriver{"http://" + listen}
-	framework.Eventually(t, time.Minute, "Traefik", func() bool { return d.ask("", "hit", "ready") == "allow" })
+	framework.Eventually(t, time.Minute, "Traefik", func() bool { return d.Ask("", "hit", "ready") == "allow" })
 	return d
 }
 
-func (traefikDriver) libraries() []string { return []string{"Traefik"} }
+func (traefikDriver) Names() []string { return []string{"Traefik"} }
 
-func (d traefikDriver) ask(_, operation, key string) string {
+func (d traefikDriver) Ask(_, operation, key string) string {
 	if operation != "hit" {
 		return "-"
 	}

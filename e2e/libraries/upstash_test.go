@@ -21,8 +21,8 @@ func TestLibrariesUpstash(t *testing.T) {
 	if _, err := os.Stat("upstash/node_modules"); err != nil {
 		testenv.Missing(t, "needs npm ci --prefix e2e/libraries/upstash")
 	}
-	start := func(url, encoding string) *lineDriver {
-		return startLineDriver(t, testenv.Program(t, "node"), "upstash/ratelimit.mjs", url, "token", encoding)
+	start := func(url, encoding string) *framework.Driver {
+		return framework.StartDriver(t, testenv.Program(t, "node"), "upstash/ratelimit.mjs", url, "token", encoding)
 	}
 	c := framework.NewCluster(t, 3, framework.PatientLimits)
 	urls := c.EnableHTTP()
@@ -42,11 +42,11 @@ func TestLibrariesUpstash(t *testing.T) {
 
 	// A step is an operation and the first word of its answer. Alternatives are for each algorithm.
 	run := func(key, steps string) {
-		for n, name := range driver.names {
+		for n, name := range driver.Names() {
 			for i, step := range strings.Fields(steps) {
 				operation, results, _ := strings.Cut(step, "=")
 				each := strings.Split(results, "|")
-				want, got := reference.ask(name, operation, key), driver.ask(name, operation, key)
+				want, got := reference.Ask(name, operation, key), driver.Ask(name, operation, key)
 				if first, _, _ := strings.Cut(got, " "); got != want || first != each[n%len(each)] {
 					t.Errorf("%s, %s step %d, %s: %q on Redis, %q on limitd", name, key, i, step, want, got)
 				}
@@ -67,8 +67,8 @@ func TestLibrariesUpstash(t *testing.T) {
 		t.Errorf("the example of docs/upstash.md printed %q", got)
 	}
 
-	for _, d := range []*lineDriver{driver, start(urls[follower]+"/upstash", "none")} {
-		if got, want := d.ask("fixedWindow", "multi", fmt.Sprintf("%p", d)), `[0,1,{"név":"é"}]`; got != want {
+	for _, d := range []*framework.Driver{driver, start(urls[follower]+"/upstash", "none")} {
+		if got, want := d.Ask("fixedWindow", "multi", fmt.Sprintf("%p", d)), `[0,1,{"név":"é"}]`; got != want {
 			t.Errorf("a transaction returned %s, want %s", got, want)
 		}
 	}

@@ -50,7 +50,7 @@ public final class Clients {
     }
   }
 
-  private record Keyword(String text) implements ProtocolKeyword {
+  record Keyword(String text) implements ProtocolKeyword {
     @Override
     public byte[] getBytes() {
       return text.getBytes(StandardCharsets.UTF_8);
@@ -91,7 +91,7 @@ public final class Clients {
     return Arrays.copyOfRange(words, 1, words.length);
   }
 
-  private static String flat(Object reply) {
+  static String flat(Object reply) {
     if (reply instanceof List<?> items) {
       return items.stream().map(Clients::flat).collect(Collectors.joining(" "));
     }
