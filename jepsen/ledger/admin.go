@@ -148,7 +148,10 @@ func (r *run) adjust() {
 	r.learnPeriods(rule, c, rows, at, byAdjustment)
 	defer clear(a.chosen)
 	rows = slices.DeleteFunc(rows, func(p period) bool {
-		return !stored(p) && r.expiredUntil(t).After(a.window(p, t.cycleOf(c), at).end)
+		if stored(p) {
+			return false
+		}
+		return a.expiredAt(p, at) || r.expiredUntil(t).After(a.window(p, t.cycleOf(c), at).end)
 	})
 	if len(rows) == 0 {
 		r.cover("adjustment of a period that is not kept")
@@ -174,9 +177,6 @@ func (r *run) adjust() {
 	r.expectInt(Conservation, p.field("adjusted"), 1)
 	for _, period := range rows {
 		created := !stored(period)
-		if created && a.expiredAt(period, at) {
-			r.fail(Retention, "the adjustment has brought back a total that had expired")
-		}
 		r.coverIf(created, "adjustment creates a total")
 		total := a.openTotal(period, t.cycleOf(c), at, t.keep)
 		if created {

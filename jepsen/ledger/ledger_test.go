@@ -106,6 +106,7 @@ func TestPinnedSeeds(t *testing.T) {
 		9538941: "another such adjustment",
 		9539011: "an adjustment of a year that was not billed, after a new billing day",
 		9539020: "a blocked key outside a rollout",
+		53:      "an adjustment of an expired total, after a new billing day",
 		104062:  "a total that outlives the next one",
 	} {
 		if _, err := runSeed(t, seed, 300); err != nil {
