@@ -137,7 +137,7 @@ func (r *rig) fails(command *framework.Process, text string) {
 func (r *rig) awaitPorts(count int) {
 	r.t.Helper()
 	for _, port := range slices.Concat(r.patient[:count], r.hasty[:count]) {
-		framework.Eventually(r.t, time.Minute, "the proxy reaches a shard", func() bool { return port.ClusterSlots(r.t.Context()).Err() == nil })
+		framework.Eventually(r.t, time.Minute, "the proxy reaches a shard", func() bool { return port.ClusterShards(r.t.Context()).Err() == nil })
 	}
 }
 

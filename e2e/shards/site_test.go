@@ -153,7 +153,7 @@ func (s *site) startProxy(flags ...string) proxy {
 	p := proxy{port: framework.ReserveLocal(s.t, maxShards)}
 	p.Process = s.launch(append([]string{"proxy", "--cluster", "--addr", s.shards[0].addr, "--listen", p.addr(0)}, flags...)...)
 	first := dial(s.t, p.addr(0), nil)
-	framework.Eventually(s.t, time.Minute, "the proxy answers", func() bool { return first.ClusterSlots(s.t.Context()).Err() == nil })
+	framework.Eventually(s.t, time.Minute, "the proxy answers", func() bool { return first.ClusterShards(s.t.Context()).Err() == nil })
 	return p
 }
 
