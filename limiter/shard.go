@@ -63,7 +63,8 @@ func (l *Limiter) enterShard(c *Chunk) bool {
 	switch a := c.Attempt; {
 	case v == nil:
 	case !c.Routed && slices.ContainsFunc(c.Calls, needsRouting) && (a == nil || !a.Again):
-		// The client would work with one shard, and break at the first split, which cannot be undone.
+		// The client would work with one shard, and break at the first split, which cannot be undone. A resend goes
+		// on to the leader, because its first copy may have been charged before the cluster became a shard.
 		for i := range c.Calls {
 			call.SetError(&c.Calls[i], errNotRouted)
 		}

@@ -159,7 +159,7 @@ func TestRulesOfShards(t *testing.T) {
 	p.at[0].run(`MGET b c -> CROSSSLOT * ; MULTI -> OK ; INCR b -> QUEUED ; INCR c -> QUEUED ; EXEC -> CROSSSLOT *
 EVAL "redis.call('incr','b') redis.pcall('incr','c') return 1" 1 b -> CROSSSLOT * ; EXISTS b -> 0
 RL.RESERVE h 1m 1 b 5/1m -> ERR a sharded * ; RL.CHECK p -> ERR a sharded * ; RL.POLICY SET [policy] -> ERR a sharded * ; PUBLISH b x -> ERR a sharded *
-SELECT 1 -> OK ; INCR b -> ERR a sharded * ; SELECT 0 -> OK ; RL.SHARD DISABLE -> *cannot be merged
+COPY b {b}2 DB 1 -> ERR a sharded * ; SELECT 1 -> OK ; INCR b -> ERR a sharded * ; SELECT 0 -> OK ; RL.SHARD DISABLE -> *cannot be merged
 as keys
 RL.SHARD EXPORT 1 0 -> NOPERM * ; RL.SHARD TRIM 0 -> NOPERM *
 as default`)

@@ -157,7 +157,7 @@ func mirrorSummary(r *mirrorctl.Report) string {
 	}
 	switch {
 	case r.Answering == switches.Limitd && len(r.Proxies) == 0:
-		out.WriteString("No proxy mirrors this Redis any more, so the move is finished. To begin another, see docs/mirror.md.\n")
+		out.WriteString("No proxy has reported for 10 s. If all run without --mirror, the move is finished. To begin another, see docs/mirror.md.\n")
 	case len(r.Objections) == 0:
 		fmt.Fprintf(&out, "Nothing speaks against a switch to %s.\n", r.Answering.Other())
 	case r.Answering == switches.Limitd:

@@ -57,6 +57,10 @@ func TestWayBackWarnsOfLostCounts(t *testing.T) {
 			s.startProxy()
 			proxy.Cmd.Process.Signal(syscall.SIGTERM) // the warning outlives a rollout
 			s.await(0, "Redis has missed calls", "mirror switch URL redis")
+			s.await(2, "overwrite better counts", "mirror switch URL limitd --exact quota --force")
+			s.await(2, "overwrite better counts", "import redis URL --match quota --replace")
+			s.run(0, "mirror switch URL redis --force")
+			s.run(0, "import redis URL --match quota --replace")
 		})
 	}
 }

@@ -105,6 +105,8 @@ func TestRestoreUnderAnotherName(t *testing.T) {
 	r, _ := startThree(t)
 	a, b, c, d := r.shards[0], r.shards[1], r.shards[2], r.addNodes()
 	r.restore(d, r.backUp(b))
+	r.fails(r.repair(d), "a copy of a shard")
+	r.fails(r.startSplit(d, c), "does not name that cluster")
 	r.fails(r.repair(a, "--moved", "1="+d.addr), "still runs")
 	r.fails(r.repair(a, "--moved", "3="+d.addr), "no shard 3")
 	b.killAll()

@@ -139,3 +139,16 @@ func TestLostQuorumStopsOnlyItsKeys(t *testing.T) {
 		r.checkSettled(r.shards, 0, 0, 1, 1)
 	}
 }
+
+// The new shard has no backup yet, so the source has the only copy.
+func TestLostNodesInTheLastStep(t *testing.T) {
+	r := startRig(t)
+	r.Stop()
+	a, b, c := r.shards[0], r.addNodes(), r.addNodes()
+	r.killAt(a, b, "after SET serving/2 at a")
+	r.fails(r.launchSplit(a, c, "--lost", b.addr), "still answers")
+	b.killAll()
+	r.fails(r.repair(a), "when the others are back")
+	r.succeeds(r.launchSplit(a, c, "--lost", b.addr))
+	r.checkSettled([]*shard{a, c}, 0, 0, 1, 1)
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/bits"
 	"path/filepath"
 
 	"limitd/internal/cli/shardctl"
@@ -64,7 +63,7 @@ func (l *local) split(ctx context.Context) error {
 		return fmt.Errorf("%s has %d shards, which cannot be merged; use another --dir", l.dir, len(m.Shards))
 	}
 	for shard := max(1, m.Last()); err == nil && shard < l.Shards; shard++ { // the last split may be unfinished
-		largest := shard - 1<<(bits.Len(uint(shard))-1)
+		largest := [maxShards]int{1: 0, 2: 0, 3: 1}[shard]
 		s := shardctl.Split{To: l.voters(shard), AllowPause: true, Progress: func(string, ...any) {}}
 		err = s.Run(ctx, at(largest))
 	}

@@ -129,6 +129,9 @@ func (v *survey) databases() (all []int) {
 
 var errLimitdAnswers = errors.New("the mirror of this Redis has been switched to limitd, so a copy would overwrite newer counts; see limitd mirror status")
 
+var errIncomplete = errors.New("while limitd answered, Redis missed calls or lost keys, so a copy could overwrite better counts. " +
+	"Switch without an import or --exact, or first accept the counts of Redis with limitd mirror switch URL redis --force")
+
 func lacksSwitch(err error) bool {
 	return redis.HasErrorPrefix(err, "unknown command") || redis.HasErrorPrefix(err, "this feature is not available")
 }
@@ -147,6 +150,8 @@ func ImportFence(ctx context.Context, source redisimport.Source, limitd client.C
 		return nil, err
 	case v.Limitd:
 		return nil, errLimitdAnswers
+	case v.Incomplete:
+		return nil, errIncomplete
 	}
 	return v.fence(v.Number, request.FenceRedis), nil
 }

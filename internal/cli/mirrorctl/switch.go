@@ -67,13 +67,13 @@ func (s *Stores) ToLimitd(ctx context.Context, o Options) (*Result, error) {
 	}
 	began := time.Now()
 	if err := s.pauseAndCopy(ctx, v, number, keys, r); err != nil {
-		stay := board.Position{ID: v.ID, Switch: switches.Switch{Number: number}}
+		stay := board.Position{ID: v.ID, Switch: switches.Switch{Number: number}, Incomplete: v.Incomplete}
 		if s.setInLimitd(ctx, stay) == nil { // no late copy can arrive now, so the pause may end early
 			_ = s.board.Set(ctx, stay)
 		}
 		return nil, fmt.Errorf("not switched, and you can try again: %w", err)
 	}
-	next := board.Position{ID: v.ID, Switch: switches.Switch{Number: number, Limitd: true}, Proxies: len(v.proxies)}
+	next := board.Position{ID: v.ID, Switch: switches.Switch{Number: number, Limitd: true}, Proxies: len(v.proxies), Incomplete: v.Incomplete}
 	if err := s.setInLimitd(ctx, next); err != nil {
 		return nil, fmt.Errorf("limitd has not confirmed the switch; limitd mirror status says which store answers: %w", err)
 	}
@@ -90,6 +90,9 @@ func (s *Stores) setInLimitd(ctx context.Context, p board.Position) error {
 
 // prepare weighs the objections, and rehearses the copy.
 func (s *Stores) prepare(ctx context.Context, report *Report, keys exact, force bool, r *Result) error {
+	if report.survey.Incomplete && len(keys.Match) > 0 {
+		return errIncomplete
+	}
 	if !slices.ContainsFunc(report.Objections, func(each Objection) bool { return each.Weight == Blocks }) {
 		if err := keys.check(ctx, report); err != nil {
 			return err
@@ -183,10 +186,11 @@ func (s *Stores) ToRedis(ctx context.Context, force bool) (*Result, error) {
 		return nil, fmt.Errorf("not switched: %w", err)
 	}
 	if err == nil && v.isFinished() && !force {
-		return nil, errors.New("not switched: no proxy mirrors this Redis, so no application would go back. To prepare another move, pass --force")
+		return nil, errors.New("not switched: no proxy has reported for 10 s, and only those with --mirror would go back. If they are restarting, or to prepare another move, pass --force")
 	}
 	r := &Result{Answering: switches.Redis, Changed: v.Limitd, Proxies: len(v.proxies), Warnings: []string{}}
 	next := board.Position{ID: v.ID, Switch: switches.Switch{Number: v.nextNumber()}}
+	next.Incomplete = v.Incomplete && (v.Limitd || !force)
 	r.Warnings = append(r.Warnings, v.againstGoingBack()...)
 	if v.Limitd && len(v.proxies) > 0 {
 		began := time.Now()

@@ -3,6 +3,7 @@ package shardctl
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,7 @@ func (c *Cluster) survey(ctx context.Context, moved map[int]string) (v survey, _
 	if err != nil {
 		return v, err
 	}
-	for later := own.Map; later.Version > v.newest.Version; {
+	for later := own.State.Map; later.Version > v.newest.Version; {
 		v = survey{later, make([]shards.Info, len(later.Shards)), make([]error, len(later.Shards))}
 		_ = eachShard(&later, func(i int) error {
 			addr, ok := moved[i]
@@ -37,6 +38,10 @@ func (c *Cluster) survey(ctx context.Context, moved map[int]string) (v survey, _
 				later = s.Map
 			}
 		}
+	}
+	isOwn := func(info shards.Info) bool { return info.Cluster == own.Cluster }
+	if v.newest.Find(own.Cluster) < 0 && !slices.ContainsFunc(v.infos, isOwn) {
+		return survey{}, errCopy
 	}
 	return v, nil
 }

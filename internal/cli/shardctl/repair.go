@@ -52,8 +52,9 @@ func (c *Cluster) Repair(ctx context.Context, count int, moved map[int]string) (
 		return nil, err
 	}
 	err = c.spread(ctx, next, reached...)
+	whole := next.Step == shards.Done && len(reached) == len(next.Shards) // otherwise a stray key may be the last copy
 	for _, i := range reached {
-		if err == nil && !next.Arriving(i) {
+		if err == nil && whole {
 			err = c.trim(ctx, next.Shards[i].Addr)
 		}
 	}
@@ -93,7 +94,8 @@ func (c *Cluster) checkMoved(ctx context.Context, v *survey, shard int) error {
 	return v.errs[shard]
 }
 
-// canServe reports whether a cluster has the keys of a shard, as of some time. An empty one starts without counts.
+// canServe reports whether a cluster may take over a shard: its backup covered those slots, or is from before
+// limitd shard enable and so covered all. An empty cluster may too, and starts without counts.
 func canServe(m *shards.Map, shard int, info shards.Info) bool {
 	if info.Cluster == m.Shards[shard].Cluster {
 		return true

@@ -26,7 +26,7 @@ type Cluster struct {
 	given client.Client // leads to one shard, and has the credentials for all
 
 	opened      time.Time
-	sourceEpoch int64 // the cluster time of a split's source at opened, at most
+	sourceEpoch int64 // plus the time since opened, the clock of a split's source as if it had had no failover
 
 	mu    sync.Mutex
 	conns map[string]*conn
@@ -89,15 +89,18 @@ func (c *Cluster) shardInfo(ctx context.Context, m *shards.Map, shard int) (shar
 	return info, nil
 }
 
-var errNotSharded = errors.New("the cluster is not sharded; see limitd shard enable")
+var (
+	errNotSharded = errors.New("the cluster is not sharded. If it replaces a shard, run limitd shard repair with another shard as --addr; otherwise see limitd shard enable")
+	errCopy       = errors.New("--addr is a copy of a shard, and the map's address leads elsewhere; if it is to replace that shard, see limitd shard repair --moved")
+)
 
-// own returns the record of the shard at --addr.
-func (c *Cluster) own(ctx context.Context) (*shards.State, error) {
+// own describes the shard at --addr.
+func (c *Cluster) own(ctx context.Context) (shards.Info, error) {
 	info, err := c.info(ctx, givenAddr)
 	if err == nil && info.State == nil {
 		err = errNotSharded
 	}
-	return info.State, err
+	return info, err
 }
 
 // set stores a map in one of its shards.
@@ -120,8 +123,8 @@ func eachShard(m *shards.Map, do func(shard int) error) error {
 	return errors.Join(errs...)
 }
 
-// spread gives all shards a map that shard 0 has committed. It waits only for those in needed, or without
-// any for all, because an old map in the others costs only a redirect.
+// spread gives all shards a map that shard 0 has committed. If some are named as needed, it does not wait for
+// the others, so that a dead one cannot prolong a pause. Their old map costs a client only a redirect.
 func (c *Cluster) spread(ctx context.Context, m shards.Map, needed ...int) error {
 	return eachShard(&m, func(shard int) (err error) {
 		switch {

@@ -60,8 +60,8 @@ func (s *Split) Run(ctx context.Context, c *Cluster) error {
 	}
 }
 
-func (s *Split) attempt(ctx context.Context, own *shards.State) error {
-	first, err := s.c.shardInfo(ctx, &own.Map, 0)
+func (s *Split) attempt(ctx context.Context, own shards.Info) error {
+	first, err := s.c.shardInfo(ctx, &own.State.Map, 0)
 	if err != nil {
 		return err
 	}
@@ -69,10 +69,10 @@ func (s *Split) attempt(ctx context.Context, own *shards.State) error {
 		return errNotSharded
 	}
 	s.Map = first.State.Map
-	if s.Map.Find(own.Shards[own.Self].Cluster) != own.Self {
+	if s.Map.Find(own.Cluster) < 0 {
 		return errors.New("--addr: the current map does not name that cluster; see limitd shard list")
 	}
-	err = s.begin(ctx, own.Self)
+	err = s.begin(ctx, s.Map.Find(own.Cluster))
 	for err == nil && s.Map.Step != shards.Done {
 		switch s.Map.Step {
 		case shards.Planned:
@@ -108,16 +108,21 @@ func (s *Split) begin(ctx context.Context, source int) error {
 	m, next := &s.Map, s.Map.Next()
 	existing := slices.IndexFunc(m.Shards, func(each shards.Shard) bool { return each.Addr == s.To })
 	unfinished := m.Step != shards.Done
-	replaces := m.Arriving(m.Last()) && s.Lost == m.Shards[m.Last()].Addr
+	replaces := s.Lost == m.Shards[m.Last()].Addr
 	switch {
-	case unfinished && m.Source == source && replaces:
+	case m.Step == shards.Serving && m.Source == source && replaces && s.To != s.Lost:
+		if _, err := s.c.call(ctx, s.Lost, "PING"); err == nil {
+			return errors.New("--lost: that shard still answers, and has the newest counts; recover it if it has no quorum")
+		}
+		s.Progress("warning: the lost shard may have served; its charges are gone, as are the keys that the source has deleted")
+		next.Step = shards.Moving
+		fallthrough
+	case unfinished && m.Source == source && replaces && next.Arriving(m.Last()):
 		next.Shards = next.Shards[:m.Last()]
 		return s.addShard(ctx, next, m.Shards[m.Last()])
 	case unfinished && m.Source == source && existing == m.Last():
 		s.Progress("continuing at the step %q", m.Step)
 		return s.commit(ctx, next) // an earlier command that still runs now fails
-	case m.Step == shards.Serving && s.Lost != "":
-		return errors.New("--lost: the new shard may have served its keys, so recover or restore it, and run limitd shard repair")
 	case unfinished:
 		return errors.New("another split is unfinished")
 	case existing > source && m.Shards[existing].Slots.Start == m.Shards[source].Slots.End:

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"limitd/internal/base/shards"
+	"limitd/internal/client"
 )
 
 // How far a new shard's clock may be from its source's. A lead refills the moving keys early, and a lag prolongs their pause.
@@ -24,17 +26,22 @@ func (c *Cluster) startCluster(ctx context.Context, source, to, resumed string) 
 	if _, err := c.call(ctx, to, "PING"); err != nil { // connects before the clock is read
 		return fresh, err
 	}
-	asked := time.Now()
 	old, err := c.info(ctx, source)
 	if err != nil {
 		return fresh, err
 	}
-	c.sourceEpoch = max(c.sourceEpoch, old.Now-int64(asked.Sub(c.opened)))
+	c.sourceEpoch = max(c.sourceEpoch, old.Now-int64(time.Since(c.opened)))
 	if _, err := c.call(ctx, to, "RL.CLUSTER", "INIT", "TIME", old.Now); err != nil {
 		return fresh, err
 	}
-	var infos [2]shards.Info
-	for i, addr := range []string{source, to} {
+	for end := time.Now().Add(callTimeout); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		_, err := c.info(ctx, to)
+		if text, _ := client.ErrorReply(err); !strings.HasPrefix(text, "CLUSTERDOWN") { // its first election is no news
+			break
+		}
+	}
+	var infos [3]shards.Info
+	for i, addr := range []string{source, to, source} {
 		infos[i], err = c.info(ctx, addr)
 		if err != nil {
 			return fresh, err
@@ -44,7 +51,7 @@ func (c *Cluster) startCluster(ctx context.Context, source, to, resumed string) 
 	if fresh.Cluster == resumed {
 		return fresh, nil
 	}
-	if err := checkTarget(infos[0], fresh, c.sourceEpoch+int64(time.Since(c.opened))); err != nil {
+	if err := checkTarget(infos[0], fresh, max(infos[2].Now, c.sourceEpoch+int64(time.Since(c.opened)))); err != nil {
 		return fresh, fmt.Errorf("--to %s: %w", to, err)
 	}
 	_, err = c.call(ctx, to, "RL.CLUSTER", "CALENDAR", old.Offset/1e6)
@@ -80,7 +87,7 @@ func checkTarget(source, fresh shards.Info, later int64) error {
 	case fresh.MaxMemory != 0 && fresh.MaxMemory < source.MaxMemory/2:
 		return errors.New("its limits.max_memory is less than half of the source's")
 	case fresh.Now > later+int64(maxLead), fresh.Now < source.Now-int64(maxLag):
-		return fmt.Errorf("its cluster time differs from the source's by %v; give empty nodes with --discover, and do not run cluster init on them",
+		return fmt.Errorf("its cluster time differs from the source's by %v; start empty nodes with --discover, and let this command form their cluster",
 			time.Duration(fresh.Now-source.Now).Round(time.Millisecond))
 	}
 	return nil

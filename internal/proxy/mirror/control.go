@@ -152,7 +152,7 @@ func (c *control) poll(ctx context.Context) error {
 // correct gives Redis the position if it lacks that, and notes there if it has missed calls or lost keys.
 func (c *control) correct(ctx context.Context, orders board.Orders, current switches.Switch) error {
 	lacks := orders.Switch != current
-	old := orders.Now.Sub(time.UnixMilli(current.Number)) > time.Minute
+	old := orders.Now.Sub(time.UnixMilli(current.Number)) > time.Minute // so some proxy has written it before
 	lost := lacks && (c.seen == current || old)
 	incomplete := current.Limitd && (lost || c.m.missedUnder.Load() == current.Number)
 	if lacks || (incomplete && !orders.Incomplete) {

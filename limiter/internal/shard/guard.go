@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"bytes"
 	"slices"
 
 	"limitd/internal/base/shards"
@@ -83,10 +84,19 @@ func (g *Guard) check(c *call.Call) error {
 }
 
 func isRefused(c *call.Call) bool {
-	if c.NS != 0 || c.Op == call.Check || call.NamesHold(c) {
+	if c.NS != 0 || c.Op == call.Check || call.NamesHold(c) || copiesToDatabase(c) {
 		return true
 	}
 	return slices.ContainsFunc(refusedCommands, func(name string) bool { return call.IsCommand(c, name) })
+}
+
+func copiesToDatabase(c *call.Call) bool {
+	for i := 3; call.IsCommand(c, "copy") && i+1 < len(c.Body.Args); i++ {
+		if bytes.EqualFold(c.Body.Args[i], []byte("db")) && string(c.Body.Args[i+1]) != "0" {
+			return true
+		}
+	}
+	return false
 }
 
 // isProbe reports whether a call is a readiness check, which every shard must pass.
