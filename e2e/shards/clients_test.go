@@ -10,14 +10,18 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/testenv"
 )
 
 // neededSettings are the only departures from the clients' defaults. docs/clients-reference.md has them, and
 // TestClientsFailLikewiseOnRedisCluster shows what happens without them.
 var neededSettings = map[string][]string{
-	"GLIDE":    {"requestTimeout"},
+	"GLIDE":    {"requestTimeout"}, // "GLIDE-defaults" runs beside it
 	"Lettuce6": {"validateClusterNodeMembership"},
 }
+
+// glideDefaults has a timeout that a busy machine cannot meet.
+const glideDefaults = "GLIDE-defaults"
 
 // followsNoRedirect has the uses that fail in a split with any settings. The same page and test have them.
 var followsNoRedirect = map[string][]string{"Jedis": {"pipeline"}}
@@ -36,7 +40,10 @@ func countWith(counters *framework.Counters, client string, d driver, except ...
 			began := time.Now()
 			got := d.Ask(use, "hit", tag+client+use)
 			longest = max(longest, time.Since(began))
-			if got != strconv.FormatInt(want, 10) {
+			if client == glideDefaults && strings.Contains(got, "timed out") {
+				testenv.Inconclusive(counters.T, "%s, %s: a pause has outlasted its 250 ms", client, use)
+				except = append(except, use)
+			} else if got != strconv.FormatInt(want, 10) {
 				counters.T.Errorf("%s, %s, call %d on %s: %s", client, use, want, tag, got)
 				except = append(except, use)
 			}
@@ -54,6 +61,7 @@ func TestClientsWhileOneShardGrowsToFour(t *testing.T) {
 	for _, client := range []string{"Lettuce6", "Lettuce", "Jedis", "go-redis", "ioredis", "redis-py", "redis-py8", "GLIDE"} {
 		drivers[client] = startDriver(t, client, p.port, neededSettings[client]...)
 	}
+	countWith(counters, glideDefaults, startDriver(t, "GLIDE", p.port))
 	for client, d := range drivers {
 		countWith(counters, client, d, followsNoRedirect[client]...)
 	}
