@@ -26,7 +26,7 @@ func newShardPair(t *testing.T, follower, async bool) *shardPair {
 	p := &shardPair{t: t, m: shards.Map{ID: "map", Version: 1, Step: shards.Planned, Shards: []shards.Shard{{Addr: "a", Slots: shards.All}, {Addr: "b"}}}}
 	for i := range p.at {
 		p.at[i] = newScripted(t, follower).durable(async)
-		p.at[i].front = &front{"proxy", 7000}
+		p.at[i].front = new(proxyRecord).noteFront("proxy:7000")
 	}
 	return p
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"limitd/internal/base/shards"
 	"limitd/limiter"
@@ -15,22 +16,35 @@ import (
 // front is where limitd proxy --cluster listens for shard 0. Each further shard has the next port. Its
 // clients see these ports as masters that never fail.
 type front struct {
-	host string
-	port int
+	host   string
+	port   int
+	others *sync.Map // the port of each shard whose own was taken; all links of a proxy share it
 }
 
-// parseFront returns nil for an invalid address.
-func parseFront(addr string) *front {
+// noteFront reads the last argument of RL.LINK. It returns nil if that is empty or invalid.
+func (p *proxyRecord) noteFront(text string) *front {
+	addr, exceptions, _ := strings.Cut(text, " ")
 	host, digits, _ := net.SplitHostPort(addr)
 	port, err := strconv.ParseUint(digits, 10, 16)
 	if err != nil || len(host) > 255 || strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' }) {
 		return nil
 	}
-	return &front{host, int(port)}
+	for exception := range strings.FieldsSeq(exceptions) {
+		var shard uint8
+		var other uint16
+		if _, err := fmt.Sscanf(exception, "%d=%d", &shard, &other); err != nil {
+			return nil
+		}
+		p.otherPorts.Store(int(shard), int(other))
+	}
+	return &front{host, int(port), &p.otherPorts}
 }
 
 func (f *front) master(shard int) member {
 	m := member{host: f.host, port: f.port + shard, leader: true}
+	if port, ok := f.others.Load(shard); ok {
+		m.port = port.(int)
+	}
 	m.id = fmt.Sprintf("%x", sha1.Sum([]byte(m.address())))
 	return m
 }

@@ -74,23 +74,25 @@ func linkCommand(c *client, dst []byte, args [][]byte) []byte {
 		return refuseNested(c, dst, args)
 	}
 	version, _ := wire.ParseInt(args[1])
-	listens := parseFront(string(args[4]))
-	if version < link.Version || len(args[2]) != 16 || (listens == nil && len(args[4]) > 0) {
+	if version < link.Version || len(args[2]) != 16 {
 		return redcon.AppendError(dst, "ERR RL.LINK takes a version from 2, a proxy's ID of 16 bytes, a roster, and its address or nothing")
 	}
 	id, roster := [16]byte(args[2]), link.Roster(args[3])
 	if c.link.Load() == nil {
 		c.link.Store(&proxyLink{proxy: c.srv.proxies.connect(id), guesses: rate.NewLimiter(1, quickGuesses), tried: map[uint64]bool{}})
 		c.detach()
-		c.front = listens
-		if listens != nil {
-			c.mode = Cluster
-		}
 	}
 	l := c.link.Load()
 	proxy := l.proxy
 	if proxy.id != id {
 		return redcon.AppendError(dst, "ERR this connection belongs to another proxy")
+	}
+	if len(args[4]) > 0 {
+		c.front = proxy.noteFront(string(args[4]))
+		if c.front == nil {
+			return redcon.AppendError(dst, "ERR the proxy's address is invalid")
+		}
+		c.mode = Cluster
 	}
 	if len(roster) > 0 {
 		proxy.keepOnly(func(g *guest) bool {

@@ -85,6 +85,8 @@ type proxyRecord struct {
 	all *proxies
 	id  [16]byte
 
+	otherPorts sync.Map // see front
+
 	// These are guarded by all.mu.
 	links  int
 	expiry *time.Timer // runs while there is no link

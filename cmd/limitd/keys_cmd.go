@@ -35,6 +35,7 @@ PATTERN is any part of a name, or a glob pattern for the whole name.
 For another database, use --addr redis://HOST:PORT/N.`,
 		Example: "  limitd keys 203.0.113.7\n  limitd keys 'user:*' --no-ttl\n  limitd keys --by-prefix",
 		Args:    withUsage(cobra.MaximumNArgs(1)),
+		PostRun: c.warnOfOtherShards,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			text := string(policy.Unquote(cmp.Or(args...)))
 			switch {

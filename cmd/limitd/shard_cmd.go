@@ -161,3 +161,11 @@ func newShardRepair(c *remote) *cobra.Command {
 	cmd.Flags().StringArrayVar(&moves, "moved", nil, "`SHARD=ADDRESSES` of a shard that has new addresses; can be repeated")
 	return cmd
 }
+
+// warnOfOtherShards is for a command that shows the keys of one cluster.
+func (c *remote) warnOfOtherShards(cmd *cobra.Command, _ []string) {
+	var info shards.Info
+	if c.callJSON(cmd, &info, "RL.SHARD", "GET") == nil && info.State != nil && info.State.Last() > 0 {
+		warn(cmd, fmt.Sprintf("this is only shard %d of %d shards; limitd shard list has the others", info.State.Self, len(info.State.Shards)))
+	}
+}

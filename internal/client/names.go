@@ -44,6 +44,9 @@ func Dial(ctx context.Context, addr string, config *tls.Config) (net.Conn, error
 // EachNode returns a client for each address, and for each node of a name that has several.
 func (c Client) EachNode(ctx context.Context) ([]Client, error) {
 	list := cmp.Or(c.Addr, os.Getenv(EnvAddr))
+	if c.host != "" {
+		return c.eachNodeAt(ctx), nil
+	}
 	if list == "" {
 		return []Client{c}, nil
 	}
@@ -61,6 +64,18 @@ func (c Client) EachNode(ctx context.Context) ([]Client, error) {
 		}
 	}
 	return clients, nil
+}
+
+// eachNodeAt is EachNode for a client from At.
+func (c Client) eachNodeAt(ctx context.Context) (clients []Client) {
+	for host := range strings.SplitSeq(c.host, ",") {
+		for _, e := range (endpoint{host: host, name: c.name}).nodes(ctx) {
+			node := c.At(e.host)
+			node.name = e.name
+			clients = append(clients, node)
+		}
+	}
+	return clients
 }
 
 // nodes returns an endpoint for each address of a name that stands for several nodes, and otherwise e.

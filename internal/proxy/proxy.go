@@ -75,7 +75,7 @@ type Config struct {
 	Log             *slog.Logger
 
 	// Package ports sets these two.
-	Front string                  // see link.Proxy
+	Front func() string           // see link.Proxy
 	Admit func(link.Status) error // returns why a node of the served history may not be used
 
 	silence time.Duration // tests lengthen it, so that a busy machine gives no node up

@@ -19,7 +19,7 @@ const Version = 2
 // Proxy is what a proxy tells a node of itself.
 type Proxy struct {
 	ID    [16]byte
-	Front string // with --cluster, the host:port on which it listens for shard 0
+	Front func() string // with --cluster, says where it listens; otherwise nil
 }
 
 // AppendLink encodes RL.LINK version proxy roster front. The roster may be nil.
@@ -27,7 +27,10 @@ func AppendLink(dst []byte, proxy Proxy, roster Roster) []byte {
 	dst = append(dst, "*5\r\n$7\r\nRL.LINK\r\n"...)
 	dst = redcon.AppendBulkInt(dst, Version)
 	dst = redcon.AppendBulk(redcon.AppendBulk(dst, proxy.ID[:]), roster)
-	return redcon.AppendBulkString(dst, proxy.Front)
+	if proxy.Front == nil {
+		return redcon.AppendBulkString(dst, "")
+	}
+	return redcon.AppendBulkString(dst, proxy.Front())
 }
 
 // SessionID names a session within its proxy. Later sessions have higher IDs.

@@ -3,6 +3,7 @@
 package ports
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,9 +34,11 @@ type Ports struct {
 	running  sync.WaitGroup
 
 	mu     sync.Mutex
-	newest shards.Map // zero until there are two shards, because a map with one can be removed again
-	seed   int        // the shard of --addr
-	open   []*port    // by shard
+	newest shards.Map  // zero until there are two shards, because a map with one can be removed again
+	seed   int         // the shard of --addr
+	open   []*port     // by shard
+	tried  int         // shards whose port it has opened, or tried to
+	others map[int]int // the port of each shard whose own was taken
 }
 
 type port struct {
@@ -54,8 +57,7 @@ func New(cfg proxy.Config, listen string) (*Ports, error) {
 	case host == "" || net.ParseIP(host).IsUnspecified():
 		return nil, errors.New("--cluster tells its clients the host of --listen, so give the name or address that they use")
 	}
-	cfg.Front = listen
-	return &Ports{cfg: cfg, host: host, first: first, registry: proxy.NewRegistry(), learnt: make(chan struct{}, 1)}, nil
+	return &Ports{cfg: cfg, host: host, first: first, others: map[int]int{}, registry: proxy.NewRegistry(), learnt: make(chan struct{}, 1)}, nil
 }
 
 // Serve is [proxy.Proxy.Serve] with the listener of shard 0.
@@ -68,6 +70,9 @@ func (ps *Ports) Serve(ctx context.Context, first net.Listener) {
 				logFailure.Do(func() { ps.cfg.Log.Error("cannot open a shard's port, so its keys fail", "shard", shard, "error", err) })
 			}
 			first = nil
+			ps.mu.Lock()
+			ps.tried = max(ps.tried, shard+1)
+			ps.mu.Unlock()
 		}
 		select {
 		case <-ctx.Done():
@@ -105,10 +110,11 @@ func (ps *Ports) keepOpen(ctx context.Context, shard int, addr string, ln net.Li
 	cfg := ps.cfg
 	cfg.Log = cfg.Log.With("shard", shard)
 	cfg.Targets = func() ([]client.Target, error) { return ps.targets(addr) }
+	cfg.Front = ps.front
 	cfg.Admit = func(st link.Status) error { return ps.admit(shard, st) }
 	p, err := proxy.New(cfg)
 	if err == nil && ln == nil {
-		ln, err = net.Listen("tcp", net.JoinHostPort(ps.host, strconv.Itoa(ps.first+shard)))
+		ln, err = ps.listen(shard)
 	}
 	if err != nil {
 		return err
@@ -122,6 +128,38 @@ func (ps *Ports) keepOpen(ctx context.Context, shard int, addr string, ln net.Li
 		labelled.Unregister(metrics)
 	}})
 	return nil
+}
+
+func (ps *Ports) address(port int) string { return net.JoinHostPort(ps.host, strconv.Itoa(port)) }
+
+// listen takes any free port if another program has the shard's. Clients would otherwise count in that program.
+func (ps *Ports) listen(shard int) (net.Listener, error) {
+	ps.mu.Lock()
+	port := cmp.Or(ps.others[shard], ps.first+shard)
+	ps.mu.Unlock()
+	ln, err := net.Listen("tcp", ps.address(port))
+	if err == nil {
+		return ln, nil
+	}
+	ps.cfg.Log.Warn("a shard's port is not available; taking another", "shard", shard, "error", err)
+	ln, err = net.Listen("tcp", ps.address(0))
+	if err == nil {
+		ps.mu.Lock()
+		defer ps.mu.Unlock()
+		ps.others[shard] = ln.Addr().(*net.TCPAddr).Port
+	}
+	return ln, err
+}
+
+// front tells the nodes where the proxy listens; see link/FORMAT.md.
+func (ps *Ports) front() string {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	text := ps.address(ps.first)
+	for shard, port := range ps.others {
+		text += fmt.Sprintf(" %d=%d", shard, port)
+	}
+	return text
 }
 
 // targets returns a shard's addresses, with the TLS settings of --addr.
@@ -158,6 +196,8 @@ func (ps *Ports) admit(shard int, st link.Status) error {
 	}
 	switch {
 	case ps.newest.ID == "" || !st.History.Known():
+	case ps.tried < len(ps.newest.Shards) && ps.newest.Step != shards.Planned: // the node might name a port that is taken
+		return errors.New("the proxy is opening the shards' ports")
 	case st.Shards == nil: // it would serve every key
 		return errors.New("the node has no shard map; if that lasts, run limitd shard list")
 	case ps.newest.Find(st.History.String()) != shard:
