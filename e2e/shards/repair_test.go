@@ -111,6 +111,10 @@ func TestRestoreUnderAnotherName(t *testing.T) {
 	r.fails(r.repair(a, "--moved", "3="+d.addr), "no shard 3")
 	b.killAll()
 	r.succeeds(r.repair(a, "--moved", "1="+d.addr))
+	// A call that the proxy takes before it has the new address waits for its whole timeout, which is minutes here.
+	framework.Eventually(t, time.Minute, "the proxy uses the new address", func() bool {
+		return r.patient[1].WithTimeout(time.Second).Ping(t.Context()).Err() == nil
+	})
 	r.checkThree([]*shard{a, d, c})
 
 	r.restore(b, r.backUp(a))

@@ -32,7 +32,7 @@ func TestBadInputIsRefusedAsANodeRefusesIt(t *testing.T) {
 func TestProxyCommandsDoNotNest(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.dial(r.addr)
-	for _, command := range []string{"RL.PROBE", "RL.BATCH 0123456789abcdef 1 0 0 PING\r\n", "RL.RESUME a b", "RL.RUN a b 0", "RL.LINK 2 0123456789abcdef x"} {
+	for _, command := range []string{"RL.PROBE", "RL.BATCH 0123456789abcdef 1 0 0 PING\r\n", "RL.RESUME a b", "RL.RUN a b 0", "RL.LINK 2 0123456789abcdef x y"} {
 		c.do(command, "-ERR this command is for limitd proxy")
 	}
 }
