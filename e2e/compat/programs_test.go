@@ -194,13 +194,15 @@ func compareFlags(t *testing.T, released string, path ...string) {
 		return string(out)
 	}
 	before, after := help(released), help(framework.Binary)
+	// A hidden subcommand is in no list, but has its own usage line.
+	if !strings.Contains(after, strings.Join(append([]string{"\nUsage:\n  limitd"}, path...), " ")) {
+		t.Errorf("subcommand %v is gone", path)
+	}
 	wantKept(t, fmt.Sprint("flag of ", path), `(?m)^ +(?:-\w, )?(--[\w-]+)`, before, after)
 	const subcommand = `(?m)^  ([a-z-]+) +[A-Z]`
 	_, list, _ := strings.Cut(before, "\nUsage:")
 	for _, match := range regexp.MustCompile(subcommand).FindAllStringSubmatch(list, -1) {
-		if name := match[1]; !strings.Contains(after, "\n  "+name+" ") {
-			t.Errorf("subcommand %v %s is gone", path, name)
-		} else if name != "help" && name != "completion" && name != "limitd" {
+		if name := match[1]; name != "help" && name != "limitd" {
 			compareFlags(t, released, append(slices.Clone(path), name)...)
 		}
 	}

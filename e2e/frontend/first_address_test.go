@@ -141,13 +141,12 @@ limits = "concurrent:2"
 // subcommandsWithAddr reads the help pages below a command.
 func subcommandsWithAddr(t *testing.T, command ...string) (names []string) {
 	help, _, _ := framework.RunCLI(t, append([]string{"help"}, command...)...)
-	_, list, isGroup := strings.Cut(help, "Available Commands:\n")
+	_, list, isGroup := strings.Cut(help, " [command]\n")
 	if !isGroup && strings.Contains(help, "--addr ADDRESSES") {
 		return []string{strings.Join(command, " ")}
 	}
-	list, _, _ = strings.Cut(list, "\n\n")
-	for line := range strings.Lines(list) {
-		names = append(names, subcommandsWithAddr(t, append(command, strings.Fields(line)[0])...)...)
+	for _, match := range regexp.MustCompile(`(?m)^  ([a-z][a-z-]*) +[A-Z]`).FindAllStringSubmatch(list, -1) {
+		names = append(names, subcommandsWithAddr(t, append(command, match[1])...)...)
 	}
 	if len(command) == 0 && len(names) == 0 {
 		t.Fatal("the help names no subcommand with --addr")

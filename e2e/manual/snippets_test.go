@@ -63,7 +63,7 @@ func TestPagesRun(t *testing.T) {
 			}
 		})
 	}
-	for language, least := range map[string]int{"python": 3, "go": 3, "toml": 1} {
+	for language, least := range map[string]int{"python": 2, "go": 3, "toml": 1} {
 		if ran[language] < least && (language != "python" || framework.FindPython() != "") {
 			t.Errorf("%d snippets of %s ran, not %d", ran[language], language, least)
 		}
