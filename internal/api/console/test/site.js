@@ -5,7 +5,7 @@ import { pathToFileURL } from "node:url";
 import { browser, faults, page } from "./page.js";
 
 const site = pathToFileURL(process.argv[3]).href;
-const answers = { "stay on Redis": "faq", Redisson: "migrate", "find a leak": "console", "backups S3": "backup", WAITAOF: "durability" };
+const answers = { "stay on Redis": "faq", Redisson: "libraries", "find a leak": "console", "backups S3": "backup", WAITAOF: "durability" };
 
 try {
   page.on("request", (request) => !request.url().startsWith(site) && faults.push(request.url()));
@@ -13,11 +13,13 @@ try {
     await page.goto(`${site}/index.html?search=${encodeURIComponent(question)}`);
     await page.locator(`#mdbook-searchresults li:nth-child(-n+3) a[href^="docs/${name}.html"]`).first().waitFor();
   }
-  for (const name of ["durability", "failover", "holds"]) {
+  for (const name of ["durability", "idempotency", "holds"]) {
     await page.goto(`${site}/docs/${name}.html`);
     await page.locator('.mermaid svg[aria-roledescription="sequence"]').waitFor();
     if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/site-${name}.png` });
   }
+  await page.goto(`${site}/index.html`);
+  await page.locator(".mermaid svg.flowchart").waitFor();
   assert.deepEqual(faults, []);
 } finally {
   await browser.close();
