@@ -123,7 +123,8 @@ func TestDelayedStartProlongsThePause(t *testing.T) {
 func TestLostQuorumStopsOnlyItsKeys(t *testing.T) {
 	r := startRig(t)
 	r.succeeds(r.startSplit(r.shards[0], r.addNodes()))
-	r.Stop() // their calls would end in doubt
+	r.checkSettled(r.shards, 0, 0, 1, 1) // a client learns of the split from its first redirect
+	r.Stop()                             // their calls would end in doubt
 	for i, owners := range []string{"map[{a}:[1] {d}:[1]]", "map[{b}:[0] {c}:[0]]"} {
 		down := r.shards[i]
 		for _, nd := range down.Nodes[1:] {
