@@ -162,3 +162,11 @@ func TestCloseEndsBatches(t *testing.T) {
 		is(t, err, ErrClosed)
 	}
 }
+
+// Close ends the nodes' connections in turn. A call that is just beginning must not reach a later node meanwhile.
+func TestNothingIsSentWhileConnectionsClose(t *testing.T) {
+	c, a, b := ledBy(t, Options{})
+	c.close()
+	is(t, errorOf(c.Take(t.Context(), Request{Key: "k", Limit: "5/1m"})), ErrClosed)
+	equal(t, a.takes.Load()+b.takes.Load(), 0)
+}

@@ -185,6 +185,9 @@ func (c *Client) send(ctx context.Context, r *Request, idempotent bool, args []a
 	}
 	for try := 0; ; try++ {
 		node := c.current.Load()
+		if c.open.Err() != nil { // the calls that Close has ended may have moved current to a node that is still connected
+			return nil, ErrClosed
+		}
 		down := r != nil && c.down(r)
 		if down {
 			var found bool
