@@ -16,6 +16,21 @@
 //
 // The state of a record belongs to its algorithm alone; everyone else stores
 // and moves opaque bytes with an expiry. The layouts are described in FORMAT.md.
+//
+// When a call has other numbers than the last one on its record:
+//
+//   - fixed, sliding and log keep their counts. With 80 used, log:120/1m has 40 left and log:50/1m
+//     has none.
+//   - gcra and token carry used units over, and refill at the calling limit's rate. After 10 units
+//     under 10/1h, a call under 1000/1h leaves 989. The record still expires when it would have
+//     been full at the rate of its last charge: with 500 used of 1000/1h, 10/1h is denied for 30
+//     minutes.
+//   - leaky and CL.THROTTLE keep the time at which the queue is empty or the bucket full. After 80
+//     units at 100 a minute, that time is 48 s away. A call at 50 a minute sees those 48 s as 40
+//     used units.
+//
+// If callers alternate between limits on one record, each call is checked against its own. There is
+// no combined bound.
 package algo
 
 import "fmt"

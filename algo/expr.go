@@ -7,10 +7,6 @@ import (
 	"strings"
 )
 
-// Bounds and rounding. A limit has at most 128 characters and 10⁹ units per second. Its period is a
-// whole number of milliseconds, and its bucket must refill within 146 years. The time per unit is
-// rounded up to a nanosecond, so rounding never admits more.
-
 // MaxExpr is the longest limit expression, in bytes.
 const MaxExpr = 128
 
@@ -53,6 +49,10 @@ var algorithmNames = map[string]Algorithm{
 // such as "100/1m", "gcra:30/1m,burst=16", "log:3/10m", "leaky:10/1s,queue=50",
 // "fixed:1000/day,tz=Asia/Dhaka". Other common spellings, such as "100 per minute"
 // and "10r/s", give the same Limit as their canonical form. The error is an [*ExprError].
+//
+// A limit has at most 128 characters and 10⁹ units per second. Its period is a whole number of
+// milliseconds, and its bucket must refill within 146 years. The time per unit is rounded up to a
+// nanosecond, so rounding never admits more.
 func Parse(text string) (Limit, error) {
 	p := &exprParser{text: text, rest: text}
 	l := p.parse()

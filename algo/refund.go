@@ -17,6 +17,14 @@ type Receipt struct {
 // time but cannot see resets, other refunds or changes of rate.
 //
 // The numbers of l affect the verdict only, not what is refunded.
+//
+//   - gcra and token return the units that have not refilled yet. Refill pays off the oldest
+//     charges first.
+//   - leaky returns the call's slots only if no other call is queued behind it.
+//   - fixed and sliding return the units to the window in which they were charged, while it still
+//     counts.
+//   - log returns them while the call is in the log. It rewrites later entries, so refund promptly
+//     in a long log.
 func (l *Limit) Undo(s State, q *Request, r Receipt, buf []byte) (v Verdict, e Effect, refunded int64) {
 	// A change of the calendar offset moves the end of a window, so Until does not hold there.
 	counts := r.Until > q.Now || l.Dated() && r.Tag != 0

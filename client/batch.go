@@ -7,11 +7,6 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Which calls share a write. Charges that begin at the same moment, under the same policy or none,
-// are sent together, up to 64 in one write. They are also answered together, so under asynchronous
-// durability all of them wait for the commit if one has to. Holds, retries, waiting calls and calls
-// without an ID are sent alone.
-
 // Charges that begin at the same moment go to the node in one write, which it decides and replicates
 // together. A batch never waits for another one or for a timer: its first call lets the goroutines that
 // are ready to run add theirs, and then sends it on a connection of the pool.
@@ -19,6 +14,11 @@ import (
 const maxBatch = 64
 
 // sharing says with which others a call may be sent. The zero value sends it alone.
+//
+// Charges that begin at the same moment, under the same policy or none, are sent together, up to 64
+// in one write. They are also answered together, so under asynchronous durability all of them wait
+// for the commit if one has to. Holds, retries, waiting calls and calls without an ID are sent
+// alone.
 type sharing struct {
 	// allowed is set for charges with an ID, which can be repeated if the connection breaks. It is
 	// not set for holds, because they would make an asynchronous batch wait for the commit.

@@ -11,16 +11,6 @@ import (
 	"time"
 )
 
-// Rules of the fallback in all SDKs:
-//
-//   - A new client with a password or TLS waits up to 1.5 s for its connection before it falls
-//     back, so that a wrong password or certificate is not taken for an outage. If that node turns
-//     out to be dead, the call can fall back before another node has been tried.
-//   - A call that may wait for admission and has no fallback always gets its whole timeout. To ride
-//     out longer outages with other calls too, raise the timeout.
-//   - Under a policy, a provider's pause covers the process's calls with the same fallback key, or
-//     else with the same attributes.
-
 const maxLocalKeys = 100_000
 
 // LocalLimit is a token bucket for each key in this process's memory, for Request.Fallback.
@@ -115,6 +105,16 @@ func (c *Client) patience(ctx context.Context, r *Request) (context.Context, con
 }
 
 // fallBack decides a request that the cluster has not decided because of cause, unless the client has been refused.
+//
+// Rules of the fallback in all SDKs:
+//
+//   - A new client with a password or TLS waits up to 1.5 s for its connection before it falls
+//     back, so that a wrong password or certificate is not taken for an outage. If that node turns
+//     out to be dead, the call can fall back before another node has been tried.
+//   - A call that may wait for admission and has no fallback always gets its whole timeout. To ride
+//     out longer outages with other calls too, raise the timeout.
+//   - Under a policy, a provider's pause covers the process's calls with the same fallback key, or
+//     else with the same attributes.
 func (c *Client) fallBack(ctx context.Context, r *Request, peek bool, cause error) (Decision, error) {
 	if err := c.logins.verdict(ctx); err != nil && errors.Is(cause, ErrUnavailable) {
 		return Decision{}, err

@@ -7,10 +7,6 @@ import (
 	"time"
 )
 
-// In two cases the SDKs fall back to pipelining, and more checks then go to the leader: for a
-// policy whose checks keep all lanes busy, and for 10 s after the node has refused a
-// connection.
-
 const (
 	maxLanes    = 64
 	maxLaneWait = 500 * time.Millisecond
@@ -26,6 +22,10 @@ const (
 //
 // A policy whose checks all need the leader can fill the lanes. Once one has waited in vain, the policy is crowded:
 // its checks go in batches if no lane is free, until the node answers one itself.
+//
+// In two cases the SDKs fall back to pipelining, and more checks then go to the leader: for a
+// policy whose checks keep all lanes busy, and for 10 s after the node has refused a
+// connection.
 type lanes struct {
 	busy    chan struct{}
 	crowded sync.Map // from the policy to the time.Time since when

@@ -7,15 +7,6 @@ import (
 	"time"
 )
 
-// When the client moves to another node:
-//
-//   - The client does not move to a leader that answers over 200 ms more slowly than its current
-//     node. It resolves names in the background, so a silent name server delays new connections but
-//     does not prevent them.
-//   - If the leader goes silent, the client moves as soon as another node names a new one. It waits
-//     for AttemptTimeout on a silent follower, on a leader that it has not yet recognised, and with
-//     DisableFollowLeader.
-
 // refreshInterval is how often a client that is in use asks a node about the cluster.
 const refreshInterval = time.Second
 
@@ -30,6 +21,15 @@ func (c *Client) followsLeader() bool { return len(c.nodes) > 1 && !c.opts.Disab
 // refresh is called when a node has answered. At most once in refreshInterval, it reads the
 // user's number of IDs and looks for the leader, so that later calls spare the hop from a follower.
 // Any node answers correctly, so no call waits for this or fails because of it.
+//
+// When the client moves to another node:
+//
+//   - The client does not move to a leader that answers over 200 ms more slowly than its current
+//     node. It resolves names in the background, so a silent name server delays new connections but
+//     does not prevent them.
+//   - If the leader goes silent, the client moves as soon as another node names a new one. It waits
+//     for AttemptTimeout on a silent follower, on a leader that it has not yet recognised, and with
+//     DisableFollowLeader.
 func (c *Client) refresh(node uint32) {
 	follow := c.followsLeader()
 	if !follow && node == 0 && c.opts.DisableAutoID && !c.nodes[node].batchesChecks.Load() {

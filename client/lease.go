@@ -12,18 +12,6 @@ import (
 	"time"
 )
 
-// With the default ttl of 1 s:
-//
-//   - The client leases enough units for 250 ms at the recent rate, and fetches more when a third
-//     is left.
-//   - To leave units for others, it keeps at most an eighth of the limit or burst, and at most 250
-//     ms of refill plus a quarter of the cluster's remaining. Under overload, clients get similar
-//     shares of a bucket's refill, and a fixed window goes to those who ask first. Neither is
-//     guaranteed.
-//   - It denies an exhausted key from memory for about 50 to 250 ms.
-//   - It returns unused units when a lease lapses, after about 500 ms without calls, and on Close.
-//     If that fails, or 65,536 returns are queued, they stay charged.
-
 // LeaseOptions apply to requests that set Lease.
 type LeaseOptions struct {
 	// TTL is how long leased units may be spent: 10 ms to 1 h, by default 1 s. A batch covers
@@ -60,6 +48,18 @@ const (
 )
 
 // leaser decides requests from leased units, and makes the calls that its stocks need.
+//
+// With the default ttl of 1 s:
+//
+//   - The client leases enough units for 250 ms at the recent rate, and fetches more when a third
+//     is left.
+//   - To leave units for others, it keeps at most an eighth of the limit or burst, and at most 250
+//     ms of refill plus a quarter of the cluster's remaining. Under overload, clients get similar
+//     shares of a bucket's refill, and a fixed window goes to those who ask first. Neither is
+//     guaranteed.
+//   - It denies an exhausted key from memory for about 50 to 250 ms.
+//   - It returns unused units when a lease lapses, after about 500 ms without calls, and on Close.
+//     If that fails, or 65,536 returns are queued, they stay charged.
 type leaser struct {
 	LeaseOptions
 	c       *Client

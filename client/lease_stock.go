@@ -5,14 +5,6 @@ import (
 	"time"
 )
 
-// The client makes ordinary calls in these cases:
-//
-//   - The limit or burst is below 100, or a lease would cover fewer than 8 requests.
-//   - RL.LEASE has failed within the last second.
-//   - It already tracks Options.Lease.MaxKeys keys (default 10,000), or the key and limit exceed 1
-//     KiB.
-//   - The request has Limits, Policy, ID, IDTTL or Force.
-
 const (
 	minLeasedLimit = 100 // smaller limits are decided call by call
 	minBatchCalls  = 8   // a smaller batch is not worth a lease and its return
@@ -32,6 +24,14 @@ type grant struct {
 }
 
 // stock is what this process has and knows of one key and limit. It does no I/O.
+//
+// The client makes ordinary calls in these cases:
+//
+//   - The limit or burst is below 100, or a lease would cover fewer than 8 requests.
+//   - RL.LEASE has failed within the last second.
+//   - It already tracks Options.Lease.MaxKeys keys (default 10,000), or the key and limit exceed 1
+//     KiB.
+//   - The request has Limits, Policy, ID, IDTTL or Force.
 type stock struct {
 	leaseKey
 	horizon time.Duration // the demand that a batch should cover

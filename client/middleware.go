@@ -14,16 +14,6 @@ import (
 	"time"
 )
 
-// Rare cases of the middleware:
-//
-//   - A panic, or a body shorter than its Content-Length, is SettleFail. So is a permit.Stream that
-//     ends before the handler returns, because it commits before Settle sees the status. To prevent
-//     that, report an Outcome before you close the stream. A handler that hijacks the connection
-//     has the status 101.
-//   - The headers differ from the server's. RateLimit-Policy omits the window's length. After an
-//     admission under a policy, the reset time (t in RateLimit, and the -Reset headers) is the time
-//     to a full refill. For a cost that can never pass, it is 60 s.
-
 // MiddlewareOptions configure [Client.Middleware].
 type MiddlewareOptions struct {
 	// Skip exempts requests, such as health checks.
@@ -79,6 +69,16 @@ func PermitFrom(ctx context.Context) (*Permit, bool) {
 
 // Middleware limits a handler. describe says what each HTTP request is charged to. A denial is
 // answered with 429, 402 (quota) or 503 (budget, overload), an invalid key or attribute with 400, and [ErrSetup] with 500.
+//
+// Rare cases of the middleware:
+//
+//   - A panic, or a body shorter than its Content-Length, is SettleFail. So is a permit.Stream that
+//     ends before the handler returns, because it commits before Settle sees the status. To prevent
+//     that, report an Outcome before you close the stream. A handler that hijacks the connection
+//     has the status 101.
+//   - The headers differ from the server's. RateLimit-Policy omits the window's length. After an
+//     admission under a policy, the reset time (t in RateLimit, and the -Reset headers) is the time
+//     to a full refill. For a cost that can never pass, it is 60 s.
 func (c *Client) Middleware(describe func(*http.Request) Request, o MiddlewareOptions) func(http.Handler) http.Handler {
 	if o.OnError == nil {
 		o.OnError = c.logError

@@ -11,6 +11,16 @@ import (
 	"time"
 )
 
+const (
+	maxQueued   = 10_000 // settlements that wait for the cluster
+	maxSettlers = 16     // goroutines that send them
+	settlePause = 250 * time.Millisecond
+)
+
+var errQueueFull = fmt.Errorf("%d settlements are already waiting for the cluster", maxQueued)
+
+// settlement is a commit or a cancel.
+//
 // In all SDKs, the middleware also counts these as a failure:
 //
 //   - A settle function that throws, or returns something other than "ok", "fail" or "free".
@@ -23,16 +33,6 @@ import (
 //     is cut off.
 //   - A response whose hold was lost, unless the handler has reported an outcome.
 //   - A hold that the handler commits itself without an outcome.
-
-const (
-	maxQueued   = 10_000 // settlements that wait for the cluster
-	maxSettlers = 16     // goroutines that send them
-	settlePause = 250 * time.Millisecond
-)
-
-var errQueueFull = fmt.Errorf("%d settlements are already waiting for the cluster", maxQueued)
-
-// settlement is a commit or a cancel.
 type settlement struct {
 	args    []any
 	instead []any     // what to send if the node calls args invalid; nil: nothing

@@ -10,9 +10,6 @@ import (
 	"time"
 )
 
-// How a stream ends. The source of hold.Stream has a third of the ttl to close, and less if the
-// hold is lost or the client is closing. An explicit Commit ends the stream too.
-
 var (
 	errStreamClosed = fmt.Errorf("limitd: the stream is closed: %w", context.Canceled)
 	errUnread       = fmt.Errorf("limitd: the stream was not read for the ttl of its hold: %w", context.Canceled)
@@ -79,6 +76,10 @@ func (q *settler) track(s *stream, open bool) {
 	}
 }
 
+// stream is the reader that Hold.Stream returns.
+//
+// The source of hold.Stream has a third of the ttl to close, and less if the hold is lost or the
+// client is closing. An explicit Commit ends the stream too.
 type stream struct {
 	h      *Hold
 	source io.ReadCloser

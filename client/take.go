@@ -179,6 +179,8 @@ func (c *Client) refusesOptions(m mode, err error) bool {
 // Refund returns Cost units of a request with Key and Limit. With the ID of the [Decision] it
 // returns only what that call was charged, and is retried safely. The ID must not have expired;
 // see Request.IDTTL.
+//
+// Leave the ID out if the units were charged through a hold.
 func (c *Client) Refund(ctx context.Context, r Request) error {
 	if r.Limit == "" {
 		return errors.New("limitd: a refund needs Key and Limit; under a policy, use RefundCheck or RefundHold")

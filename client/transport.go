@@ -11,9 +11,6 @@ import (
 	"time"
 )
 
-// A successful response pauses nothing, even if it says that no requests are left. Providers round
-// such a wait up to a second, so following it would slow a fast limit to one request a second.
-
 // Backoff is how long to wait after try number n, counted from 0, was refused: retryAfter plus a
 // random time of up to 2^n seconds, at most a minute. It is never earlier than the server asked.
 func Backoff(n int, retryAfter time.Duration) time.Duration {
@@ -102,6 +99,18 @@ func (t *Transport) report(r *http.Request, err error) {
 	}
 }
 
+// pauseOf returns the pause that a response asks for.
+//
+// All SDKs take the time from the first of these headers:
+//
+//   - retry-after-ms, in milliseconds, which OpenAI and Anthropic send.
+//   - Retry-After, in seconds or as a date.
+//   - RateLimit: the longest wait of a limit with nothing left.
+//   - X-RateLimit-Reset or RateLimit-Reset, as a Unix time or in seconds. It counts if -Remaining
+//     is 0, or on a 429 without that header.
+//
+// A successful response pauses nothing, even if it says that no requests are left. Providers round
+// such a wait up to a second, so following it would slow a fast limit to one request a second.
 func (t *Transport) pauseOf(res *http.Response) (pause time.Duration, asked bool) {
 	if t.Pause != nil {
 		if pause, asked := t.Pause(res); asked {

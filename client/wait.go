@@ -10,11 +10,6 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Which calls queue, and which poll. With MaxWait, up to 1,000 calls of a client queue at the
-// leader. Further calls poll, and so do leased calls. A denial that has recorded its cost, as under
-// charge = "always", ends the wait. With DisableAutoID, calls without a hold always poll. The
-// client then cannot recognise such a denial, so every try is charged.
-
 // A call waits at the leader, with WAIT, so that waiters are served in order. It has a connection to
 // itself, which is closed to end the wait. Meanwhile the client keeps asking the node whether it leads.
 
@@ -73,6 +68,11 @@ func (l *lines) close() {
 }
 
 // waitAtNode makes one try with WAIT. After an error that is not final, the call has to be asked the usual way.
+//
+// With MaxWait, up to 1,000 calls of a client queue at the leader. Further calls poll, and so do
+// leased calls. A denial that has recorded its cost, as under charge = "always", ends the wait.
+// With DisableAutoID, calls without a hold always poll. The client then cannot recognise such a
+// denial, so every try is charged.
 func (c *Client) waitAtNode(ctx context.Context, r *Request, m mode, wait time.Duration) (d Decision, final bool, err error) {
 	node := c.current.Load()
 	e := c.nodes[node]

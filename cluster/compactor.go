@@ -13,6 +13,9 @@ import (
 )
 
 // compactor schedules snapshots and decides how much of the log to keep behind them.
+//
+// Above 75% of limits.max_memory, a snapshot begins once 50,000 records have changed, or one record
+// per 10 kB of that setting if that is fewer, because deleted records free their memory only then.
 type compactor struct {
 	cfg     *Config
 	clock   Clock

@@ -30,6 +30,13 @@ const (
 //
 // A firewall can cause all of that while the leader runs. Safety therefore depends on
 // nothing in this file, but on the rules in lease_exclusive.go.
+//
+// The cluster waits for raft.heartbeat instead, and pauses for 1.5 to 3 s, if:
+//
+//   - a voter has raft.fast_failover = false;
+//   - the leader's process has restarted before the others noticed;
+//   - every voter that could win has used up its early elections. Each may start three in a row,
+//     and then one in ten heartbeat timeouts.
 type failover struct {
 	cfg     *Config
 	clock   Clock

@@ -23,6 +23,13 @@ const (
 
 // slowLeader moves leadership away from a node whose disk, CPU or network is much slower than those
 // of a majority. Every call waits for the leader, whereas a commit need not wait for a slow follower.
+//
+// The leader hands over in these cases:
+//
+//   - Disk: For 3 s, its syncs have taken more than 100 ms, and five times as long as those of a
+//     majority.
+//   - CPU or network: In three of the last five seconds, it has taken more than 20 ms to answer a
+//     ping. Its average is above 5 ms, and five times that of a majority.
 type slowLeader struct {
 	cfg       *Config
 	clock     Clock

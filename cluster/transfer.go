@@ -14,11 +14,6 @@ import (
 	"limitd/cluster/internal/datadir"
 )
 
-// A successor that hangs. Unless its disk has stalled, the leader first checks that the successor
-// answers, and keeps serving meanwhile. A transfer to a hung node fails after one raft.heartbeat.
-// If the successor hangs during the transfer, the leader resumes after half a raft.heartbeat, or
-// after raft.election if the successor had accepted.
-
 // transfers moves leadership to another voter (Raft thesis, 3.10).
 //
 // It does not use Raft's LeadershipTransfer, which rejects writes until its last request to
@@ -48,6 +43,11 @@ func (tr *transfers) transferTime() time.Duration { return 4*tr.cfg.Election + t
 // handOver makes another voter the leader. This node keeps deciding until that voter has
 // shown that it runs. From then on it neither decides nor answers from its state, until it
 // is deposed or gives up.
+//
+// Unless its disk has stalled, the leader first checks that the successor answers, and keeps
+// serving meanwhile. A transfer to a hung node fails after one raft.heartbeat. If the successor
+// hangs during the transfer, the leader resumes after half a raft.heartbeat, or after raft.election
+// if the successor had accepted.
 func (tr *transfers) handOver(id string) error {
 	if !tr.running.TryLock() {
 		return passing("a leadership transfer is in progress")

@@ -12,15 +12,6 @@ import (
 	"limitd/internal/policy"
 )
 
-// What waits for the reports:
-//
-//   - A forwarded call first waits for the reports of its own key, so it can take two round trips.
-//     If they take half of limits.request_timeout, it gets -TRYAGAIN.
-//   - If the quorum needs a voter that is stopping, it waits for the reports for up to twice
-//     raft.heartbeat. The non-voters then admit nothing locally for five times raft.heartbeat,
-//     because new reports would find no leader. A rolling restart keeps the quorum, so it causes no
-//     such pause.
-
 // MaxTop is the most keys that a report lists.
 const MaxTop = 500
 

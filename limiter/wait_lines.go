@@ -8,6 +8,9 @@ import (
 	"limitd/limiter/internal/engine"
 )
 
+// waiters are the waiting calls of a node, in one line for each limit that denies them.
+// Only the first of a line asks again, so a free unit does not cause a stampede.
+//
 // The order of waiting calls:
 //
 //   - Each node has a queue of waiting calls for each limit, and under load shedding for each
@@ -16,9 +19,6 @@ import (
 //   - A new reserve with WAIT lets the queued calls try first, but can pass one that is too large:
 //     if 3 units are free and the first waiter needs 5, a new reserve of 2 is admitted. Under a
 //     concurrent limit outside a policy, it joins the queue instead.
-
-// waiters are the waiting calls of a node, in one line for each limit that denies them.
-// Only the first of a line asks again, so a free unit does not cause a stampede.
 type waiters struct {
 	slots slots.Pool
 	mu    sync.Mutex

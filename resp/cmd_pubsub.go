@@ -114,6 +114,18 @@ func unsubscribe(kind int) func(*client, []byte, [][]byte) []byte {
 }
 
 // publish makes PUBLISH or SPUBLISH. The message travels in a log entry.
+//
+//   - Subscribers on all nodes get messages in the same order, and only after the commit, even with
+//     asynchronous durability.
+//   - A subscriber's connection closes when its node fails, also through the proxy.
+//   - A subscriber misses messages while it is disconnected, while its node starts, and when its
+//     node catches up from a snapshot.
+//   - A message is delivered at most once, but a publisher that retries after -INDOUBT can publish
+//     it twice.
+//   - PUBLISH and PUBSUB count only the subscribers of the node that you ask. In a script, PUBLISH
+//     counts those of the leader, without patterns.
+//
+// Nobody can publish on a channel that begins with +switch-master, __sentinel__: or __redis__:.
 func publish(name string) func(*client, [][]byte) error {
 	return func(c *client, args [][]byte) error {
 		return c.gather(published, limiter.Call{Op: limiter.Command, Body: c.s.chunk.NewCommand([]byte(name), args[1:]...)})

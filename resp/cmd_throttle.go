@@ -15,6 +15,15 @@ const throttleUsage = "ERR Usage: cl.throttle <key> <max_burst> <count per perio
 // throttle gathers the call of CL.THROTTLE key max_burst count period [quantity]. It reports errors
 // in redis-cell's order: the number of arguments, then each integer's syntax from left to right, and
 // then their values. The key's length is checked before the integers.
+//
+// Unlike redis-cell 0.4 and later, limitd:
+//
+//   - rounds seconds up, so a denial never says 0;
+//   - enforces rates above 1,000 a second, and reports remaining exactly;
+//   - writes nothing for a quantity of 0, and refunds a negative one up to a full bucket;
+//   - denies every call with a max_burst of -1, and refuses other negative or overflowing numbers;
+//   - begins errors with -ERR instead of -Cell error:;
+//   - does not store a bucket as a string, so GET, EXPIRE, RENAME and DUMP do not work on its key.
 func throttle(c *client, args [][]byte) error {
 	if len(args) > 6 {
 		return errors.New(throttleUsage[len("ERR "):])

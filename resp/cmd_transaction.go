@@ -11,10 +11,6 @@ import (
 	"limitd/limiter"
 )
 
-// Further bounds of a transaction. A transaction fails as a whole if it changes more than 32 MiB,
-// lists more than about 60,000 records with RL.LIST, or visits more than about a million. The
-// command that visits the most records does not count towards that million.
-
 // MULTI queues commands and EXEC runs them. Their limiter calls become one limiter.Exec
 // call, which the leader decides in one round and writes as one entry.
 
@@ -35,6 +31,10 @@ const (
 )
 
 // transaction is a connection's state between MULTI and EXEC.
+//
+// A transaction fails as a whole if it changes more than 32 MiB, lists more than about 60,000
+// records with RL.LIST, or visits more than about a million. The command that visits the most
+// records does not count towards that million.
 type transaction struct {
 	open      bool
 	failed    bool // a command could not be queued, so EXEC aborts

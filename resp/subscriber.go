@@ -8,6 +8,11 @@ import (
 	"limitd/internal/base/pubsub"
 )
 
+var errSlowSubscriber = errors.New("a subscriber's unread messages exceed resp.output_buffer or resp.max_buffers")
+
+// inbox holds the messages of a subscriber until a goroutine, which lives as long as there are
+// any, has written them. The broker therefore never waits for a client.
+//
 // Bounds of a subscriber:
 //
 //   - A subscription takes 512 bytes plus the length of its name. Each connection has 68 KiB for
@@ -15,11 +20,6 @@ import (
 //     have 128 patterns, of 4,096 bytes together.
 //   - A subscriber is disconnected after resp.write_timeout, or when about twice resp.output_buffer
 //     is unread.
-
-var errSlowSubscriber = errors.New("a subscriber's unread messages exceed resp.output_buffer or resp.max_buffers")
-
-// inbox holds the messages of a subscriber until a goroutine, which lives as long as there are
-// any, has written them. The broker therefore never waits for a client.
 type inbox struct {
 	// gate is held while messages are written, and by the connection from a change of its
 	// subscriptions until that is confirmed. No message can then come before "subscribe" or

@@ -11,7 +11,7 @@ import (
 	"sync"
 )
 
-// block is a fenced block of docs/kubernetes*.md, or of "On Kubernetes" in docs/recovery.md.
+// block is a fenced block of docs/kubernetes*.md, or of "On Kubernetes" in another page.
 type block struct{ section, language, text string }
 
 var guide = sync.OnceValues(func() (blocks []block, err error) {
@@ -23,11 +23,13 @@ var guide = sync.OnceValues(func() (blocks []block, err error) {
 		}
 		pages += string(page)
 	}
-	recovery, err := os.ReadFile("../../docs/recovery.md") // TestDeployPage runs its other sections
-	if err != nil {
-		return nil, err
+	for _, name := range []string{"recovery.md", "upgrading.md"} { // other suites run their other sections
+		page, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			return nil, err
+		}
+		pages += regexp.MustCompile(`(?s)\n## On Kubernetes\n.*?(\n## |$)`).FindString(string(page))
 	}
-	pages += regexp.MustCompile(`(?s)\n## On Kubernetes\n.*?\n## `).FindString(string(recovery))
 	fenced := regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 	for _, section := range regexp.MustCompile(`(?m)^##+ `).Split(pages, -1) {
 		title, _, _ := strings.Cut(section, "\n")

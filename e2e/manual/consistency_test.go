@@ -88,21 +88,21 @@ func TestTheLLMPageShowsTheExamples(t *testing.T) {
 // A page with code in an SDK's language needs a test that runs it, and code outside a fence would escape that test.
 func TestEveryPageWithCodeHasItsTest(t *testing.T) {
 	testOf := map[string]string{
-		"docs/clients.md":           "TestPagesRun",
-		"docs/clients-reference.md": "TestPagesRun",
-		"docs/go-client.md":         "TestManualQuotesTheExamples",
-		"docs/lambda.md":            "TestDeployLambda",
-		"docs/litellm.md":           "TestLiteLLMSubclassOfTheManual",
-		"docs/llm.md":               "TestTheLLMPageShowsTheExamples",
-		"docs/login-recipes.md":     "TestManualQuotesTheLoginRecipes, test_recipes.py and refusals.test.ts",
-		"docs/providers.md":         "TestSDKProviderPage",
-		"docs/node.md":              "testNodeExamples",
-		"docs/python.md":            "test_manual",
-		"docs/tutorial.md":          "TestTutorialKeepsTheLibrary",
-		"docs/sdk-tutorial.md":      "TestSDKTutorial",
-		"docs/upstash.md":           "TestLibrariesUpstash",
-		"sdk/node/README.md":        "testNodeExamples",
-		"sdk/python/README.md":      "test_manual",
+		"docs/clients.md":            "TestPagesRun",
+		"examples/clients/README.md": "TestPagesRun",
+		"docs/go-client.md":          "TestManualQuotesTheExamples",
+		"docs/lambda.md":             "TestDeployLambda",
+		"docs/litellm.md":            "TestLiteLLMSubclassOfTheManual",
+		"docs/llm.md":                "TestTheLLMPageShowsTheExamples",
+		"docs/login-recipes.md":      "TestManualQuotesTheLoginRecipes, test_recipes.py and refusals.test.ts",
+		"docs/providers.md":          "TestSDKProviderPage",
+		"docs/node.md":               "testNodeExamples",
+		"docs/python.md":             "test_manual",
+		"docs/tutorial.md":           "TestTutorialKeepsTheLibrary",
+		"docs/sdk-tutorial.md":       "TestSDKTutorial",
+		"docs/upstash.md":            "TestLibrariesUpstash",
+		"sdk/node/README.md":         "testNodeExamples",
+		"sdk/python/README.md":       "test_manual",
 	}
 	fenced := regexp.MustCompile("(?ms)^```(\\w*)\n.*?^```$")
 	indented := regexp.MustCompile(`(?m)^    .*\b(limitd|limits|client)\.\w+\(.*`)

@@ -25,7 +25,7 @@ func TestPagesRun(t *testing.T) {
 	c := framework.StartPatientCluster(t, 3)
 
 	var all []pages.Snippet
-	for _, page := range []string{"clients.md", "clients-reference.md", "security.md"} {
+	for _, page := range []string{"clients.md", "clients-reference.md", "../examples/clients/README.md", "security.md"} {
 		all = append(all, pages.Snippets(t, page)...)
 	}
 	node := newLossy(t, c.Nodes[0].Addr, "user:42")
@@ -73,7 +73,7 @@ func TestPagesRun(t *testing.T) {
 
 // isCall says that the snippet is how one of the clients makes its call.
 func isCall(s *pages.Snippet) bool {
-	return strings.HasPrefix(s.Page, "clients") && strings.Contains(s.Code, "user:42")
+	return strings.Contains(s.Page, "clients") && strings.Contains(s.Code, "user:42")
 }
 
 // losesOne runs the snippet once more, and loses the reply to its call. It is charged once:

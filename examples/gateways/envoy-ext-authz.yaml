@@ -1,4 +1,14 @@
 # Limits an application on port 3000 with the policy "web", through Envoy's HTTP ext_authz.
+#
+# Set the HTTP service's path_prefix to /v1/auth/{policy}/envoy. Unlike the rate limit service, this
+# relays limitd's status and body, and applies the delay of leaky.
+#
+#   - Envoy takes any 5xx for a failed check. It answers with status_on_error, or admits with
+#     failure_mode_allow.
+#   - List the policy's request_headers in allowed_headers. Envoy joins a repeated header, so limitd
+#     cannot refuse it.
+#   - Envoy sends the client's Host. A node without a password accepts only the names in
+#     http.allowed_hosts.
 static_resources:
   listeners:
     - address:

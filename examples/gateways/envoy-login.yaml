@@ -1,5 +1,20 @@
 # A lockout after failed logins, with the policy "logins" of envoy-holds.toml. The application on port 3000
 # takes {"username": ..., "password": ...} at POST /login, and answers 200 only if the password is right.
+#
+# Before you use it, check these things about your application:
+#
+#   - The statuses in limitd.ok must mean that the password was right, because they clear the user's
+#     failures. An HTML form often answers 200 to a wrong password and 302 to a right one.
+#   - The application must check passwords only at POST /login. The example refuses the common other
+#     spellings of that path, and every other method except OPTIONS, so serve the login page from
+#     another path.
+#   - A wrong password must never give 503 or a dropped connection. Those are free, so that an
+#     outage locks nobody out.
+#   - The application must read the same name as Envoy, which takes the body's last username. If it
+#     also accepts Username or a query parameter, as Go's JSON decoder and Rails do, only the limit
+#     by address is safe.
+#   - The policy counts Ann and ann as one user. If they are two accounts, remove user = "lower", or
+#     a login to one clears the failures of the other.
 static_resources:
   listeners:
     - address:

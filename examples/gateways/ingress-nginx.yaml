@@ -1,5 +1,14 @@
 # Limits the Service "app" with the policy "web", on limitd's Helm chart in the namespace "default".
-# ingress-nginx is retired, and this has not been run in it: see docs/gateways.md.
+#
+# Kubernetes retired ingress-nginx in March 2026, and it gets no more security fixes. If you still
+# run it, point auth-url at limitd, and list the controller's pods in http.trusted_proxies. The
+# controller itself was not run.
+#
+#   - Every refusal reaches the client as 403, unless the controller allows the example's snippets.
+#   - The password is in a ConfigMap, so give its user only limit and its policies.
+#   - The controller does not verify the node's certificate.
+#   - The client chooses host, so give each Ingress its own policy instead of matching on it.
+#   - Do not set auth-cache-key, because a cached admission is not counted.
 apiVersion: v1
 kind: ConfigMap
 metadata:

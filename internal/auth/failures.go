@@ -9,6 +9,10 @@ import (
 // Failures slows those who fail to authenticate: each failure costs its address
 // twice as much time as the one before, up to maxPenalty, until it has not failed
 // for forgiveAfter. Whoever gets it right never waits.
+//
+// Clients share the connections of limitd proxy, whose protocol any client can use. So a node
+// refuses some wrong passwords there without a delay: four different ones, one more each second,
+// and any that is repeated.
 type Failures struct {
 	Pause func(d time.Duration) // sleeps
 	now   func() time.Time

@@ -82,7 +82,7 @@ var descriptions = map[string]string{
 	"raft.heartbeat":       "Time without contact before an election, and the length of the read lease. At least 50 ms.",
 	"raft.lease":           "How long a leader lasts without a quorum: 50 ms to `heartbeat`.",
 	"raft.log_store":       "The log store, `wal` or `bolt`. Empty keeps that of the directory. See docs/sizing.md.",
-	"raft.serial_sync":     "Do not overlap syncs. See docs/sizing.md.",
+	"raft.serial_sync":     "Make the leader sync an entry before it sends it to the followers. An admission then waits for two syncs instead of one.",
 	"raft.silence_timeout": "Replace a leader that is silent for this long: 100 ms to 1 min. `\"off\"` on any voter turns it off for the cluster.",
 
 	"resp":               "Bounds on the connections of Redis clients.",

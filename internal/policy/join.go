@@ -10,9 +10,6 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 )
 
-// What a merge keeps. Merged files are stored as one sorted document. Comments are kept, except
-// those after a file's last setting.
-
 // TOML files cannot simply be concatenated: two of them may have [lists], and a key at the top
 // of one would fall under the last header of another. So each file is cut into its statements,
 // which are written out again by policy and list, with their comments.
@@ -26,6 +23,9 @@ type File struct {
 // Join combines files into one document and compiles it. Their policies and lists replace those
 // of the same name in base, which may be empty. The error is a [Problems]. Errors and warnings
 // name a file and a line in it.
+//
+// Merged files are stored as one sorted document. Comments are kept, except those after a file's
+// last setting.
 func Join(base File, files []File) ([]byte, *Document, error) {
 	var all []statement
 	var problems Problems

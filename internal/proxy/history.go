@@ -76,6 +76,17 @@ func (s *since) lasted(d time.Duration, now time.Time, holds bool) bool {
 
 // chooser decides which history the proxy serves. Each history has its own counts, so proxies that
 // serve different ones would each admit the full limits. It reads no clock.
+//
+// The proxy moves to another cluster that is among its addresses and has a leader, in these cases
+// and after these times:
+//
+//   - Its cluster has no leader, and the other is a recovery or restore of it: --timeout
+//   - Every address leads to the other cluster, as when you point the name at it: 10 s, and about
+//     10 s more if the address is that of a load balancer
+//   - No address leads to its own cluster, and the other has most addresses or is a restore of it:
+//     30 s
+//   - It started without a majority for its cluster, and more addresses now lead to the other: At
+//     once
 type chooser struct {
 	served    link.History // unknown until the first choice
 	guessed   bool         // it was chosen at the start without a majority, and has had none since

@@ -29,6 +29,15 @@ type clientCaps struct{ resp, http, grpc int }
 
 // within lowers the bounds to fit a limit on open files. Each front end has a share of its own, so
 // that RESP clients cannot keep out a health check over HTTP.
+//
+// The node reserves 384 descriptors and a sixteenth of the limit for its files, peers and webhooks.
+// HTTP and gRPC each get up to a quarter of the rest if they are on, and the RESP listeners share
+// what remains. To give one protocol more, lower resp.max_clients or http.max_clients for the
+// other. Under a limit below 512, the reserve may be too small.
+//
+// Connection pools leave room for health checks. In the last sixteenth of HTTP's share, a
+// connection closes after its response. The node's own machine can always have 8 RESP connections,
+// as for limitd health.
 func (want clientCaps) within(openFiles int) clientCaps {
 	reserved := reservedFiles + openFiles/16 // the latter for a longer log and more members
 	room := max(openFiles-reserved, openFiles/8, 8)

@@ -20,6 +20,10 @@ const (
 
 // Join says how a node with an empty data directory comes into a running
 // cluster. The zero value: it does not ask.
+//
+// A node with a certificate uses TLS for --join, and verifies the member with --tls-ca or the
+// system's CAs. If the member requires a client certificate, the node presents its own, which must
+// allow client authentication. To join through a plaintext member, use --join redis://HOST:PORT.
 type Join struct {
 	Member   string // address for clients of any member
 	NonVoter bool

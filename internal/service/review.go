@@ -24,6 +24,18 @@ type Review struct {
 }
 
 // Warning is one finding of a review.
+//
+// It has one of these types:
+//
+//   - document: a setting limits less than it seems to, such as cost = 0, or a rule without bill
+//     has each unit in several totals.
+//   - policies: policies are removed.
+//   - overrides, credits, totals: these no longer apply, or are hidden.
+//   - bans: a policy no longer uses a banned attribute. After renaming an attribute, add its bans
+//     again.
+//   - periods: calendar counters start from zero.
+//   - incomplete: more may be affected, because the node stopped counting after 2 s or has no
+//     leader.
 type Warning struct {
 	Type    string `json:"type"`
 	Message string `json:"message"`

@@ -67,6 +67,13 @@ func newTransport() *http.Transport {
 }
 
 // post makes one attempt. After a failure, it also returns the wait that the receiver asks for.
+//
+//   - The receiver's certificate is verified against the system's CAs, or SSL_CERT_FILE.
+//     HTTPS_PROXY, HTTP_PROXY and NO_PROXY apply.
+//   - A user and password in the URL are sent as Basic authentication. The log shows only the host
+//     and port.
+//   - An attempt may take 15 s. limitd reads at most 64 KiB each of the response's headers and
+//     body.
 func (w *worker) post(ctx context.Context, m message) (retryAfter time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, w.pace.attempt)
 	defer cancel()

@@ -13,6 +13,16 @@ import (
 )
 
 // Sender runs a node's webhooks. It is safe for concurrent use.
+//
+//   - Events arrive in order, at least once. The leader sends an event when it is committed and the
+//     previous one has been accepted, so it delivers at most one per round trip. The position in
+//     the feed is replicated once a second and at a clean stop, so a new leader may repeat the last
+//     events.
+//   - Webhook-Id is the same in every attempt. After a restore, new events reuse values of data.id,
+//     but never a Webhook-Id.
+//   - Failures are retried without end. Any status but 2xx is a failure, including 410 and
+//     redirects. The wait doubles from 250 ms to 1 minute, and Retry-After can lengthen it up to
+//     that minute. A slow receiver delays neither decisions nor other webhooks.
 type Sender struct {
 	feed    *limiter.Limiter
 	leading func() bool

@@ -14,7 +14,7 @@ image:
 imagePullSecrets: []
 
 # Holds the feature level at this number, so that the previous release's image can be installed
-# again. 0 lets it rise. See "Upgrade" in docs/kubernetes.md.
+# again. 0 lets it rise. See "On Kubernetes" in docs/upgrading.md.
 featureLevel: 0
 
 # Labels for every object and pod, but not for the pods' claims. A change restarts the pods.

@@ -19,10 +19,6 @@ import (
 	"limitd/limiter"
 )
 
-// A hang-up during the check. If a client hangs up during its check, limitd abandons the hold. But
-// if limitd has answered before it learns of that, Envoy never reads the hold's name, and the hold
-// is never settled.
-
 // Envoy calls twice for a hold. The first call reserves, and returns the hold's name as dynamic
 // metadata. The second comes when the stream is done, and settles. These entries tell the calls apart.
 const (
@@ -35,6 +31,11 @@ const (
 )
 
 // holdError is a fault that has its own code in limitd_errors_total.
+//
+//   - HOLDENTRY: A limitd.* entry is malformed, misspelt or in the wrong descriptor.
+//   - HOLDCOST: No rule has the cost that limitd.cost names, with charge = "commit".
+//   - HOLDLOST: A settlement was dropped, because 10,000 were waiting for a leader, or the node
+//     stopped.
 type holdError struct {
 	code string
 	error
@@ -104,6 +105,9 @@ func namePrefix(q *rls.RateLimitRequest) string { return "envoy/" + envoyconf.Na
 
 // abandonIfUnheard gives up a hold whose name Envoy will not learn, and so cannot settle.
 // err is the result of its check.
+//
+// If a client hangs up during its check, limitd abandons the hold. But if limitd has answered
+// before it learns of that, Envoy never reads the hold's name, and the hold is never settled.
 func (s *Server) abandonIfUnheard(ctx context.Context, u *auth.User, name []byte, k *limiter.PolicyCheck, err error) {
 	failed, isCallError := errors.AsType[*service.CallError](err)
 	inDoubt := isCallError && failed.Status == limiter.InDoubt

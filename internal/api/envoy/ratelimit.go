@@ -27,10 +27,6 @@ import (
 	"limitd/limiter"
 )
 
-// Costs that are always recorded. Costs under always and force are recorded even if another
-// descriptor is denied. If Envoy sends a limit override in a descriptor that meets such a rule, the
-// override is charged as always too.
-
 // ShouldRateLimit checks the descriptors under the policy that the domain names, or settles a hold.
 func (s *Server) ShouldRateLimit(ctx context.Context, q *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	u, err := s.authenticate(ctx)
@@ -76,6 +72,10 @@ func allOK(q *rls.RateLimitRequest) *rls.RateLimitResponse {
 	return reply
 }
 
+// check decides a request's descriptors.
+//
+// Costs under always and force are recorded even if another descriptor is denied. If Envoy sends a
+// limit override in a descriptor that meets such a rule, the override is charged as always too.
 func (s *Server) check(ctx context.Context, u *auth.User, q *rls.RateLimitRequest, reserves bool) (*rls.RateLimitResponse, error) {
 	p, err := s.cfg.Service.GatewayPolicy(u, envoyconf.Name(q.Domain))
 	if err != nil {
@@ -123,6 +123,12 @@ const longestRetry = time.Minute
 
 // denialMetadata has the rule for Envoy's access log, and the value for the header x-should-retry.
 // Envoy could not derive that from Retry-After, which is finite for a request that can never fit.
+//
+// Its keys are:
+//
+//   - rule: The rule that denied the request.
+//   - should_retry: false if the wait is over a minute, or the request can never pass. Otherwise it
+//     is absent.
 func denialMetadata(r *limiter.Result) *structpb.Struct {
 	fields := map[string]*structpb.Value{}
 	if r.Rule != "" {

@@ -1,5 +1,13 @@
 // Package envoyconf maps Envoy's descriptors to policy attributes, and converts the YAML
 // configuration of envoyproxy/ratelimit to a policy document.
+//
+// The main differences from envoyproxy/ratelimit are:
+//
+//   - A denied request charges no descriptor, unless you add charge = "always".
+//   - A descriptor's hits_addend of 0 is denied when nothing is left.
+//   - Shadow and unlimited descriptors have no remaining count.
+//   - Rates are capped at 1,000,000,000 a second.
+//   - quota_mode becomes an ordinary limit.
 package envoyconf
 
 import (

@@ -28,6 +28,16 @@ const (
 )
 
 // forwardAuth decides a request that a proxy describes.
+//
+// Each kind of proxy has its own route:
+//
+//   - /v1/auth/{policy} answers 200, or the status, headers and body to relay.
+//   - /v1/auth/{policy}/nginx answers 200 or 403, with the real status in Limitd-Status and any
+//     error in Limitd-Error.
+//   - /v1/auth/{policy}/ingress-nginx does the same, and reads X-Original-Method and
+//     X-Original-URL.
+//   - /v1/auth/{policy}/envoy/{path} reads the check's own method, host, path and query. A denial
+//     that would be 503 is 429.
 func (s *Server) forwardAuth(kind proxyKind) http.Handler {
 	stats := s.cfg.Service.Metrics.Command("http.auth")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -9,6 +9,8 @@ import (
 	"limitd/internal/policy"
 )
 
+// appendForwarded appends the attributes of a proxied request.
+//
 // Forward-auth answers these requests with 400:
 //
 //   - If the policy uses path: any #, a whole URL, or a path with .., a backslash, a final %0A, a
@@ -17,8 +19,6 @@ import (
 //   - A mapped value that is repeated, or that is missing and whose rule does not set missing.
 //   - A mapped parameter that applications read in different ways: one with another spelling, such
 //     as API_KEY or api_key[], a bad escape, a ; next to it, or a # in the query.
-
-// appendForwarded appends the attributes of a proxied request.
 func (s *Server) appendForwarded(dst []policy.Attr, asked original, h http.Header, p *policy.Policy) ([]policy.Attr, error) {
 	addr := policy.HostAddr(s.proxies().Client(strings.Join(h["X-Forwarded-For"], ",")))
 	if !addr.IsValid() {

@@ -1070,7 +1070,7 @@ components:
         ready: {type: boolean}
         nodes: {type: array, items: {$ref: '#/components/schemas/Node'}}
     Note: {type: string, maxLength: 256, description: "Recorded in the event. At most 256 bytes."}
-    Lifetime: {type: string, example: 30d, description: "A duration, or forever."}
+    Lifetime: {type: string, example: 30d, description: "A duration, or forever, which is the default for bans and credits."}
     Cursor: {type: string, description: "0 before the first page and after the last."}
     Who:
       type: object
@@ -1242,7 +1242,7 @@ components:
         warning: {type: string, description: "Why nothing came back."}
     Adjust:
       type: object
-      description: No field or attribute may be empty or null, except the note.
+      description: No field or attribute may be empty or null, except the note. The key of missing = "shared" is "name=".
       additionalProperties: false
       required: [rule, units]
       properties:
@@ -1265,7 +1265,7 @@ components:
         totals: {type: array, items: {$ref: '#/components/schemas/UsageRow'}}
     Purge:
       type: object
-      description: No field or attribute may be empty or null, except the note.
+      description: No field or attribute may be empty or null, except the note. The key of missing = "shared" is "name=".
       additionalProperties: false
       properties:
         rule: {type: string}

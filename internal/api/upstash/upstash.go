@@ -21,6 +21,28 @@ func Owns(r *http.Request) bool {
 }
 
 // Handler runs requests on the command table of a RESP server.
+//
+// Every request needs the header Authorization: Bearer TOKEN. Commands, including limitd's own, run
+// in database 0.
+//
+//   - POST /upstash takes one command, such as ["INCR", "hits"], and answers {"result":1}.
+//   - POST /upstash/set/name?EX=60 takes its arguments from the path, then the body, then the
+//     query.
+//   - POST /upstash/pipeline and /upstash/multi-exec take an array of commands, and answer with a
+//     result or error for each.
+//
+// Bytes of a reply that are not UTF-8 become U+FFFD, unless you send Upstash-Encoding: base64 or,
+// except to /multi-exec, Upstash-Response-Format: resp2.
+//
+// A request that fails as a whole gets {"error":"PREFIX text"}, with a Redis error prefix. The
+// status is 400, even for CLUSTERDOWN and INDOUBT, except in these cases:
+//
+//   - 401: the token is missing or wrong.
+//   - 403: the request fails the access checks.
+//   - 405: a command that writes was not sent with POST or PUT.
+//   - 413: the body exceeds http.max_upstash_body (10 MiB).
+//   - 503: requests in progress have filled resp.max_buffers, and nothing was run. A request takes
+//     four times the size of its body from that budget, and 96 bytes more for each argument.
 type Handler struct {
 	RESP    *resp.Server
 	MaxBody int64 // bytes

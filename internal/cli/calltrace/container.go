@@ -37,6 +37,9 @@ func unwrap(row string) containerLine {
 }
 
 // container reads the output of containers.
+//
+// Lines that are not requests are skipped, but the first request must be within 10,000 lines and 16
+// MiB.
 type container struct {
 	parts   map[bool]string // the start of a split line, by whether it is on stderr
 	service string          // of the current line

@@ -4,6 +4,18 @@
 //
 // What the reader has to assume is reported through Options.Warn. What it cannot read is
 // an error that names the line. Messages refer to the flags that Options mirrors.
+//
+// The format is detected from the content. Files may be gzipped, and in UTF-8 or in UTF-16 with a
+// byte order mark.
+//
+//   - CSV may use commas, tabs, semicolons or |. Its header may follow up to 49 title lines.
+//   - JSON lines include the logs of Caddy, Traefik, Istio, Envoy Gateway, Cloudflare and
+//     CloudFront. Nested fields have dotted names, such as usage.tokens.
+//   - Text logs may be in the common or combined format (nginx, Apache, Traefik), or come from
+//     HAProxy, Envoy, Istio, or an AWS Application or Classic Load Balancer. Their columns are
+//     time, ip (the default key), forwarded_for, host, remote_user, request, method, path, status,
+//     bytes, query, referer and user_agent.
+//   - W3C extended logs name their columns in the #Fields: line.
 package calltrace
 
 import (

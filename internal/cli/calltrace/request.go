@@ -7,9 +7,6 @@ import (
 	"limitd/internal/policy"
 )
 
-// Which files are access logs. CSV and JSON count as an access log if they have an address and a
-// method, host or path. --gateway=false passes the columns on as written, as an application would.
-
 // queryNames are what loggers call a query, and targetNames a path with its query; normalised, best first.
 var (
 	queryNames  = strings.Fields("query querystring args csuriquery")
@@ -23,6 +20,9 @@ func isColumnOf(field, column string) bool {
 }
 
 // isRequest reports whether the columns describe an HTTP request.
+//
+// CSV and JSON count as an access log if they have an address and a method, host or path.
+// --gateway=false passes the columns on as written, as an application would.
 func isRequest(names []string) bool {
 	return slices.ContainsFunc(names, isAddress) && slices.ContainsFunc(names, func(name string) bool {
 		return isColumnOf("method", name) || isColumnOf("path", name) || isColumnOf("host", name)
@@ -30,6 +30,11 @@ func isRequest(names []string) bool {
 }
 
 // setGateway records whether the rows are requests, unless an option says so.
+//
+// A logged request gets the attributes that forward-auth gives it, normalised in the same way.
+// request_query is read from the URL. request_headers are read from columns such as
+// request.headers.X-Api-Key (Caddy), request_X-Api-Key (Traefik) or http_x_api_key (nginx). A
+// REDACTED header is missing, and so is - in a text or JSON log.
 func (r *Reader) setGateway(detected bool) {
 	r.gateway = detected
 	if r.opts.Gateway != nil {

@@ -11,12 +11,6 @@ import (
 	"time"
 )
 
-// The formats of a time. A numeric time is in seconds, unless the column's name or --time-unit
-// gives a unit. A number of 13, 16 or 19 digits is Unix time in ms, µs or ns. For a spreadsheet's
-// day numbers, such as 46095.41667, pass --time-unit day. Dates may be in the usual ISO, HTTP and
-// log formats, and are in UTC unless they have an offset or you pass --time-zone. 04.03.2026 has
-// the day first, and 03/04/2026 needs --date-order.
-
 // endOfTime is the first second that the limiters are not made for, in 2116.
 const endOfTime = 1 << 62 / 1_000_000_000
 
@@ -31,6 +25,12 @@ var unitDigits = map[string]int{"s": 10, "ms": 13, "us": 16, "ns": 19}
 var unitOfDigits = map[int]string{13: "ms", 16: "us", 19: "ns"}
 
 // timeParser reads the times of one trace.
+//
+// A numeric time is in seconds, unless the column's name or --time-unit gives a unit. A number of
+// 13, 16 or 19 digits is Unix time in ms, µs or ns. For a spreadsheet's day numbers, such as
+// 46095.41667, pass --time-unit day. Dates may be in the usual ISO, HTTP and log formats, and are
+// in UTC unless they have an offset or you pass --time-zone. 04.03.2026 has the day first, and
+// 03/04/2026 needs --date-order.
 type timeParser struct {
 	unit         string // of numbers; "": by their size
 	order        string

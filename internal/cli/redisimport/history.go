@@ -12,6 +12,8 @@ const reasonAbsent = "absent in limitd after an earlier import, so it may have b
 // history is the set of patterns that have been imported from one source. It is stored in limitd,
 // which keeps no trace of a deleted key: once an application may be using the keys, an absent one
 // cannot be told from one that it has deleted.
+//
+// If the limitd user may not use that set, the import warns and records nothing.
 type history struct {
 	to       *target
 	key      string

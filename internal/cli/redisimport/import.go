@@ -1,4 +1,7 @@
 // Package redisimport copies keys from a running Redis into limitd.
+//
+// A key counts as unchanged if limitd has the same value, and a TTL within 2 s. A collection above
+// about 2 MiB always counts as different.
 package redisimport
 
 import (

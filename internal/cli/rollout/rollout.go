@@ -85,7 +85,7 @@ func CheckImage(highest int, members []Member) error {
 		return nil
 	}
 	return fmt.Errorf("the cluster is at feature level %d, and the image reads at most level %d, so its pods would stop. "+
-		`Keep the present image; see "Return to the previous release" in docs/kubernetes.md`, level, highest)
+		`Keep the present image; see "Return to the previous release" in docs/upgrading.md`, level, highest)
 }
 
 func featureLevel(members []Member) (level int) {

@@ -3,6 +3,13 @@
 // Lambda starts a function's runtime once all extensions have registered, so a proxy that listens
 // before it registers is there for the function's first call. The extension subscribes only to the
 // shutdown, so no invocation waits for it. The proxy itself notices when it has been frozen.
+//
+// The proxy cannot know what happened while it was frozen, which matters in an outage:
+//
+//   - After each freeze of a second or more, a call waits for a leader again, instead of failing at
+//     once.
+//   - Only running time counts towards a move to another cluster. So after a recovery or restore,
+//     the first call of each environment can fail. To use an unrelated cluster, change LIMITD_ADDR.
 package lambda
 
 import (

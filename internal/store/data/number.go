@@ -7,8 +7,6 @@ import (
 	"strings"
 )
 
-// A difference from Redis. Floats have the range of a double, and a score of -0 is stored as 0.
-
 // Is reports whether an argument is the lower-case keyword, in any case.
 func Is(arg []byte, keyword string) bool {
 	return len(arg) == len(keyword) && strings.EqualFold(string(arg), keyword)
@@ -45,6 +43,8 @@ func add(a, b int64) int64 {
 
 // ParseFloat reads all of s as C's strtod does. For a number that is too large, it returns
 // an infinity and an error that wraps strconv.ErrRange.
+//
+// Floats have the range of a double, and a score of -0 is stored as 0.
 func ParseFloat(s string) (float64, error) {
 	if len(s) > 512 || strings.IndexByte(s, '_') >= 0 {
 		return 0, strconv.ErrSyntax

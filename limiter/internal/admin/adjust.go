@@ -25,6 +25,11 @@ type Adjustment struct {
 }
 
 // Adjust changes a caller's totals, unless its ID has done that before. It replies with an [Adjustment].
+//
+//   - PERIOD selects the period in which that day ends, so under hour= give the day on which the
+//     period began. The default, and today's date, select the present period.
+//   - A missing total is created. Add the attributes for the tier and the billing day if they have
+//     changed since, or if the rule lacked keep for a while.
 func (a *Admin) Adjust(q *request.Adjust) (call.Reply, error) {
 	who, err := a.findCaller(q.Caller)
 	if err = cmp.Or(err, checkAdjustment(q)); err != nil {

@@ -24,6 +24,13 @@ import (
 const MaxOverrides = 1_000_000
 
 // Override sets or deletes a caller's override.
+//
+//   - 0/1d denies every call that has the key and meets the rule's conditions, whatever its cost,
+//     charge, tier or rollout, and even if the rule is replaced. It spares exempt calls, and
+//     retries of calls that were already admitted. To stop a range of addresses, or a caller under
+//     all rules, use a ban.
+//   - Overrides are not part of the document. One that omits a limit of the rule, or has no effect,
+//     is stored with a warning. Over RESP, pass a NOTE to get every such warning after the OK.
 func (a *Admin) Override(q *request.Override) (call.Reply, error) {
 	who, err := a.findCaller(q.Caller)
 	if err = cmp.Or(err, request.CheckNote(q.Note)); err != nil {

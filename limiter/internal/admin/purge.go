@@ -44,6 +44,13 @@ const announced = 8 * ledger.Phase
 
 // Purge runs one step of a purge, and replies with a [Purged]. The bans under all policies are
 // erased from the events only if user may use all policies.
+//
+//   - It runs in small steps, works when memory is full, and is safe to repeat. Send it again with
+//     the reply's cursor until that is 0. The reply counts counters, totals, grants, credits,
+//     overrides and events.
+//   - The matching events stay, without their key, note and detail.
+//   - For a removed policy, or an attribute whose type has changed, write values as listings
+//     printed them, such as key=sha256:<hex>.
 func (a *Admin) Purge(q *request.Purge, user *auth.User) (call.Reply, error) {
 	selection, err := a.selectionOf(q)
 	if err != nil {

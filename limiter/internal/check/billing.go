@@ -10,6 +10,9 @@ import (
 	"limitd/limiter/internal/record"
 )
 
+// Bills reports whether a step adds to totals. A rule with a budget that is not enforced is often a
+// trial of another rule of that budget, and then leaves the call to that one.
+//
 // Rare calls that a total leaves out:
 //
 //   - under charge = "always", the part of a denied cost above max_cost, and denials under a zero
@@ -17,9 +20,6 @@ import (
 //   - where the rule is not enforced, calls that would be an error, such as one without its cost. A
 //     call with a missing or invalid anchor is still billed, under the last anchor or else from the
 //     1st.
-
-// Bills reports whether a step adds to totals. A rule with a budget that is not enforced is often a
-// trial of another rule of that budget, and then leaves the call to that one.
 func (k *Checker) Bills(s *Step) bool {
 	if s.Rule.Keep == 0 {
 		return false

@@ -10,6 +10,8 @@ import (
 	"limitd/limiter/internal/state"
 )
 
+// commit ends a hold, charges its claims, and notes that in the check that made it.
+//
 // How a commit is billed:
 //
 //   - A hold is charged to the period in which it is committed, under the limits and the bill that
@@ -21,8 +23,6 @@ import (
 //     add to. A limit that a nonzero override has replaced raises no events. A hold raises events
 //     when it is committed, by its rule's settings at that time, and none if the rule has been
 //     renamed or removed.
-
-// commit ends a hold, charges its claims, and notes that in the check that made it.
 func (hs *Holds) commit(h *storedHold, q *call.Hold) error {
 	q.Late = h.Until <= hs.tx.Now
 	stored := hs.checkOf(h)

@@ -10,15 +10,6 @@ import (
 	"limitd/limiter/internal/record"
 )
 
-// When an expired hold is charged:
-//
-//   - A new leader waits 10 s before it charges, so that settlements that were queued during an
-//     outage can arrive.
-//   - A hold keeps the on_expiry that it was made under. It is charged once, to the period that is
-//     open when the leader charges it.
-//   - To refund such a charge, the check needs an ID that is still stored by then. Give it an IDTTL
-//     longer than the hold's ttl plus limits.id_ttl.
-
 // A hold under on_expiry = "charge" is stored until it is settled. It is due when any other hold would
 // be forgotten, IDTTL after its expiry. The leader looks for due holds outside its rounds. A command
 // then judges each again, charges it and forgets it. So a later commit or retry is answered as it would be
@@ -35,6 +26,15 @@ type DuePage struct {
 }
 
 // Due reads a page of the table.
+//
+// When an expired hold is charged:
+//
+//   - A new leader waits 10 s before it charges, so that settlements that were queued during an
+//     outage can arrive.
+//   - A hold keeps the on_expiry that it was made under. It is charged once, to the period that is
+//     open when the leader charges it.
+//   - To refund such a charge, the check needs an ID that is still stored by then. Give it an IDTTL
+//     longer than the hold's ttl plus limits.id_ttl.
 func (hs *Holds) Due(cursor uint64) (page DuePage) {
 	page.Cursor = hs.tx.ScanRecords(policyHolds, cursor, duePageHolds, func(name []byte, r fsm.Record) {
 		owner, isHold := record.OwnerOfHold(r.Ident)
@@ -55,6 +55,14 @@ func (hs *Holds) isDue(h *record.Hold) bool {
 }
 
 // ChargeDue commits a due hold as a failure, and forgets it. It reports whether it has.
+//
+// Under on_expiry = "charge", a hold frees only its concurrent permits when it expires. Its units
+// stay held, and a login attempt stays open. RL.HOLDS lists it with an expires_in_ms of 0.
+//
+// A late commit or cancellation still works, and replies 1. If neither has come limits.id_ttl
+// later, the leader charges the estimate with the outcome fail, even past the limit. It then
+// forgets the hold, so a later commit is an error. limitd_holds_charged_on_expiry_total counts
+// these holds.
 func (hs *Holds) ChargeDue(q *request.ChargeHold) (bool, error) {
 	if len(q.Owner) != 8 {
 		return false, errors.New("that is not the owner of a hold")

@@ -9,9 +9,6 @@ import (
 	"limitd/limiter/internal/record"
 )
 
-// Repeats of a check with a hold. Under keep or refunds, repeating a live hold with another ID is
-// an error. A refund ends the hold and forgets its name, so a later commit is an error.
-
 var errLapsed = &call.Error{
 	Status: call.HoldTaken,
 	Text:   "ERR this ID may have been billed, and its hold has ended without a commit; nothing was reserved. Give the next attempt its own ID",
@@ -26,6 +23,9 @@ func (k *Checker) HasID(c *call.Call) bool {
 // repeatCheck gives a check the answer that is stored under its ID, if there is one, and sets
 // c.Repeated. If the stored check's hold is not committed, it returns that check instead, and the
 // hold decides what the retry gets.
+//
+// Under keep or refunds, repeating a live hold with another ID is an error. A refund ends the hold
+// and forgets its name, so a later commit is an error.
 func (k *Checker) repeatCheck(c *call.Call, digest [16]byte) (uncommitted *storedCheck, _ error) {
 	stored, taken := k.findCheck(c.Owner, call.IDKeyOf(c))
 	if !taken || (stored != nil && stored.Refunded) {

@@ -15,16 +15,6 @@ import (
 	"limitd/limiter/internal/state"
 )
 
-// Refunds without an ID:
-//
-//   - A check with a hold and no ID is refunded by the hold's name, until limits.id_ttl after the
-//     hold has ended. If you give an SDK's reserve a maximum wait and no name, the SDK adds an ID.
-//     The time for a refund then starts at the admission.
-//   - Envoy's negative costs name no charge. They lower the open totals. If a caller has used an
-//     allowance of 100, 20 credits and 5 units beyond both, a cost of -30 cancels those 5, and
-//     returns the 20 credits and 5 of the allowance. Do not mix such costs with REFUND on one key,
-//     because together they can return the same units twice, or only once.
-
 // Under a policy with refunds = true, a check with an ID or a hold stores what each rule has charged, as a
 // [record.Spent]: each counter's receipt, the grants that paid and the totals. A refund undoes that,
 // whatever the document says by then.
@@ -49,6 +39,16 @@ func (sp *spending) keepSpent(a *rule.Account, units int64) {
 }
 
 // Refund is the answer to refunding a check.
+//
+// Refunds without an ID:
+//
+//   - A check with a hold and no ID is refunded by the hold's name, until limits.id_ttl after the
+//     hold has ended. If you give an SDK's reserve a maximum wait and no name, the SDK adds an ID.
+//     The time for a refund then starts at the admission.
+//   - Envoy's negative costs name no charge. They lower the open totals. If a caller has used an
+//     allowance of 100, 20 credits and 5 units beyond both, a cost of -30 cancels those 5, and
+//     returns the 20 credits and 5 of the allowance. Do not mix such costs with REFUND on one key,
+//     because together they can return the same units twice, or only once.
 type Refund struct {
 	Refunded bool   `json:"refunded"` // false: that was done before
 	Units    int64  `json:"units"`    // the most that one rule got back

@@ -8,11 +8,6 @@ import (
 	"limitd/limiter/internal/state"
 )
 
-// What a purge does to the feed. The matching events keep their ID, type, time and value, and lose
-// their key, note and detail, even if a webhook has not sent them yet. That includes the events of
-// bans under all policies, if you name a caller but no rule and have access to all policies. The
-// purge's own event has your note but no key.
-
 // Slots is the number of slots of all rings.
 const Slots = record.Classes * Kept
 
@@ -29,6 +24,11 @@ type Erasure struct {
 
 // Erase is one step of an erasure, from a slot on. It returns the number of selected events, and
 // the slot from which to continue, or 0 at the end.
+//
+// The matching events keep their ID, type, time and value, and lose their key, note and detail,
+// even if a webhook has not sent them yet. That includes the events of bans under all policies, if
+// you name a caller but no rule and have access to all policies. The purge's own event has your
+// note but no key.
 func (f Feed) Erase(q Erasure, slot uint64) (events int64, next uint64, _ error) {
 	head, visited := f.head(), 0
 	for ; slot < Slots; slot++ {

@@ -14,11 +14,6 @@ import (
 	"limitd/limiter/internal/state"
 )
 
-// Which totals an adjustment changes. Without bill, it changes a total for each calendar limit of
-// the caller's last tier, such as both the day's and the month's. If the date has only totals of an
-// earlier tier, it changes those instead. For a caller who moved from a daily plan to a monthly one
-// in April, an adjustment for 10 March changes the daily total.
-
 // Adjustment changes a caller's totals, and none of their counters or credits.
 type Adjustment struct {
 	Rule  *policy.Rule
@@ -93,6 +88,11 @@ type adjusted struct {
 
 // totalsToAdjust returns the totals that a charge on the adjustment's day would have added to. If only
 // other limits have totals on that day, the caller's tier or the rule has changed, and it returns those.
+//
+// Without bill, it changes a total for each calendar limit of the caller's last tier, such as both
+// the day's and the month's. If the date has only totals of an earlier tier, it changes those
+// instead. For a caller who moved from a daily plan to a monthly one in April, an adjustment for 10
+// March changes the daily total.
 func (l *Ledger) totalsToAdjust(q *Adjustment) ([]adjusted, error) {
 	stored := l.Totals(q.Key)
 	own, others, err := l.storedOnDay(q, stored)

@@ -10,15 +10,18 @@ import (
 	"limitd/limiter/internal/state"
 )
 
-// Invariants of credits:
-//
-//   - A unit is paid by the allowance or by a grant, never by both. Each granted unit is spent,
-//     left, expired or revoked.
-//   - A forced cost, or a commit above its hold, uses up the credits and then exceeds the limit.
-//     Later grants do not pay for that excess.
-
 // Grant is a [record.Grant] with what its subkey and the table say about it. It is stored
 // under the key of its counter.
+//
+//   - A check's limit and remaining include credits, and holds reserve them. A denial's wait is -1
+//     if the next period would not cover the cost either. Other nodes can miss a new grant for a
+//     moment.
+//
+// Credits add to the caller's one fixed limit under the rule; other algorithms still apply. They
+// have no effect if the caller has several fixed limits or none, under a zero or unlimited
+// override, where the rule is not enforced, or under on_error = "local". A commit that
+// reset_on_success clears spends none. Renaming the policy, the rule or an attribute of the key
+// makes them unusable until you rename it back.
 type Grant struct {
 	record.Grant
 	ID     string
@@ -73,6 +76,13 @@ func (l *Ledger) GrantedBefore(key []byte, g *Grant) (_ EarlierUse, used bool) {
 }
 
 // AddGrant stores a grant whose ID is not in use.
+//
+// Invariants of credits:
+//
+//   - A unit is paid by the allowance or by a grant, never by both. Each granted unit is spent,
+//     left, expired or revoked.
+//   - A forced cost, or a commit above its hold, uses up the credits and then exceeds the limit.
+//     Later grants do not pay for that excess.
 func (l *Ledger) AddGrant(key []byte, g *Grant) error { return l.putGrant(key, g, false) }
 
 // Revoke ends a grant.

@@ -10,15 +10,6 @@ import (
 	"limitd/limiter/internal/state"
 )
 
-// How refunded credits pay for overruns:
-//
-//   - Returned credits first pay for later calls that were forced past the limit while their grant
-//     was live. Suppose that a call spends the last 10 credits, and the next is forced 4 past the
-//     limit. Refunding the first returns 6 credits, and the other 4 become credits_used of the
-//     second, even if its period is closed.
-//   - Refunded credits pay for up to 64 overruns (charges past the limit) of one key. Further ones
-//     stay billed as excess, and the credits return to their grant.
-
 // A forced cost or a commit can go past both the allowance and the credits. Had an earlier call not
 // been made, its credits would have paid for that overrun. So a refund hands them on to the later
 // calls, which give them back to the same grants when they are refunded in turn.
@@ -28,6 +19,15 @@ import (
 const maxOverruns = 64
 
 // excess is a [record.Excess] with its expiry, which is 0 until it is stored.
+//
+// How refunded credits pay for overruns:
+//
+//   - Returned credits first pay for later calls that were forced past the limit while their grant
+//     was live. Suppose that a call spends the last 10 credits, and the next is forced 4 past the
+//     limit. Refunding the first returns 6 credits, and the other 4 become credits_used of the
+//     second, even if its period is closed.
+//   - Refunded credits pay for up to 64 overruns (charges past the limit) of one key. Further ones
+//     stay billed as excess, and the credits return to their grant.
 type excess struct {
 	record.Excess
 	expiry int64

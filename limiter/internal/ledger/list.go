@@ -11,6 +11,14 @@ import (
 	"limitd/limiter/internal/record"
 )
 
+// Series is the totals of a key under one limit, in the order of their periods.
+type Series struct {
+	Limit  []byte // its subkey
+	Totals []Total
+}
+
+// Totals returns all totals of a key.
+//
 // Rare rows of a listing:
 //
 //   - used includes credits_used. It shows the total instead of a counter where the rule is not
@@ -19,14 +27,6 @@ import (
 //     That row can lack credits that were spent under another limit, such as an override. The
 //     monthly total has them all.
 //   - A budget is listed under its first enforced rule, unless you name another.
-
-// Series is the totals of a key under one limit, in the order of their periods.
-type Series struct {
-	Limit  []byte // its subkey
-	Totals []Total
-}
-
-// Totals returns all totals of a key.
 func (l *Ledger) Totals(key []byte) (all []Series) {
 	l.tx.Range(l.totalKey(key), func(subkey []byte, v txn.Value) {
 		p, ok := record.DecodePeriod(subkey)

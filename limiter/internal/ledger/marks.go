@@ -26,6 +26,15 @@ func Reaches(used, limit, percent int64) bool {
 // charge: only higher shares are due an event. The mark is stored even if the rule has no keep.
 //
 // A reset or a refund does not lower the mark. A higher capacity lowers it to what was used of that.
+//
+// A mark is a threshold that raises an event. The marks of notify are percentages of a calendar
+// limit, without credits. Each is raised once in a period, even after a reset or a refund, unless
+// the limit grows. A caller who has used 90 of 100 and moves to a plan of 1,000 raises the mark of
+// 80% again at 800.
+//
+// The marks of notify_left are units left, including credits. A mark of 100 is raised by the charge
+// that takes a caller from more than 100 to 100 or fewer. An expiring or revoked grant does not
+// raise it.
 func (l *Ledger) RaiseMark(key []byte, limit *algo.Limit, reached Shares, keep int64) (mark int64, _ error) {
 	k := l.totalKey(key)
 	t, err := l.confirmedTotal(k, &record.BilledLimit{Limit: *limit}, false)

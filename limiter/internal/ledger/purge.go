@@ -11,11 +11,10 @@ import (
 	"limitd/limiter/internal/state"
 )
 
-// Rare effects of a purge. A purged charge cannot be refunded. A purge also forgets when the
-// caller's periods ended. If their billing day has changed, the next period can overlap a purged
-// one, or be short.
-
 // Purge selects records to remove. It runs in bounded steps.
+//
+// A purged charge cannot be refunded. A purge also forgets when the caller's periods ended. If
+// their billing day has changed, the next period can overlap a purged one, or be short.
 type Purge struct {
 	Selects func(key []byte) bool
 	Before  int64 // a date; if it is not 0, only the totals that had ended by then are selected

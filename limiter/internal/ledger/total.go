@@ -10,6 +10,8 @@ import (
 	"limitd/limiter/internal/state"
 )
 
+// Total is a [record.Total] with its expiry, which is 0 until it is stored.
+//
 // Totals after a change of the rule, and of a budget:
 //
 //   - If you then add bill = "month", the open monthly total continues. The daily totals stop
@@ -24,8 +26,6 @@ import (
 //     same holds for two shadow or flag rules with the same cost, and for keys outside a rollout.
 //   - A rule that is not enforced does not replace the limit and capacity that an enforced rule has
 //     recorded for the period.
-
-// Total is a [record.Total] with its expiry, which is 0 until it is stored.
 type Total struct {
 	record.Total
 	Expiry int64

@@ -32,6 +32,14 @@ type usagePage struct {
 
 // Usage returns a page of a policy's usage, and the next cursor. appliedAt is the cluster time of
 // the last entry that the table has applied.
+//
+// In a row:
+//
+//   - limit comes from the caller's override or last tier. capacity excludes credits, and is -1 if
+//     the caller has no limit with that period.
+//   - state is ok, exhausted or blocked. blocked_until is the end of a block or a zero override,
+//     not of a ban.
+//   - OVER compares used and held units with the capacity plus credits.
 func (ls *Lister) Usage(p *policy.Policy, q UsageQuery, appliedAt int64) (rows []Usage, next uint64, err error) {
 	page := usagePage{Lister: ls, q: &q, policy: p, found: q.Cursor >= phase}
 	page.selected, err = q.rulesOf(p)

@@ -28,6 +28,10 @@ func (r *Runner) library(key string) (record.Library, bool) {
 	return l, expiry != 0
 }
 
+// libraries lists the shared libraries, and the private ones of restricted users.
+// A function runs with the permissions of its caller, so a tenant
+// must not be able to replace the code that others call. FUNCTION FLUSH deletes the libraries of
+// all users, including removed ones.
 func (r *Runner) libraries() record.Libraries {
 	all, _ := state.Load(r.tx, r.systemKey(""), record.LibrarySubkey, record.DecodeLibraries)
 	r.tx.AddWork(len(all))

@@ -11,18 +11,6 @@ import (
 	"limitd/limiter/internal/state"
 )
 
-// Budgets, as a script meets them:
-//
-//   - An instruction is a statement, a call, or a pass of a loop. The two heaviest commands of a
-//     run do not count, so a script can read, trim or delete a collection of any allowed size. A
-//     table is charged for each entry that is added, whatever its key. Deleting an entry returns no
-//     memory to the budget.
-//   - A script over its budget gets an error that pcall cannot catch. Other calls wait while a
-//     script runs, so slow scripts are spaced out. The leader tolerates 20 runs over budget at
-//     once, and then four a second. Above that rate, only scripts whose last run stayed within the
-//     budget get all of it. Others, including new scripts, are stopped after 5,000 instructions
-//     with -BUSY.
-
 // scripts is what the leader keeps about scripts between rounds. None of it is replicated.
 //
 // Runaway scripts get a tenth of the leader's time: after that, a script that is not known
@@ -103,6 +91,18 @@ func (r *Runner) eval(c *call.Call, args [][]byte) call.Reply {
 }
 
 // runScript discards the script's writes if it fails. They stay if it only returns an error reply.
+//
+// Budgets, as a script meets them:
+//
+//   - An instruction is a statement, a call, or a pass of a loop. The two heaviest commands of a
+//     run do not count, so a script can read, trim or delete a collection of any allowed size. A
+//     table is charged for each entry that is added, whatever its key. Deleting an entry returns no
+//     memory to the budget.
+//   - A script over its budget gets an error that pcall cannot catch. Other calls wait while a
+//     script runs, so slow scripts are spaced out. The leader tolerates 20 runs over budget at
+//     once, and then four a second. Above that rate, only scripts whose last run stayed within the
+//     budget get all of it. Others, including new scripts, are stopped after 5,000 instructions
+//     with -BUSY.
 func (r *Runner) runScript(c *call.Call, p *program, keys, args [][]byte) script.Result {
 	s, steps := r.scripts, script.MaxSteps
 	if s.vm == nil {

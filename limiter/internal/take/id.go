@@ -13,15 +13,6 @@ import (
 	"limitd/limiter/internal/state"
 )
 
-// Retries and refunds together:
-//
-//   - Except in a log, an old charge can get less back after more than 32 scattered refunds on one
-//     limit.
-//   - After a partial refund, a retry of the call returns the first answer. After a full refund,
-//     where n is at least the cost, the retry is a new charge, and a late repeat of the refund
-//     applies to it. For RL.TAKEALL, only the fully refunded limits are decided afresh. A refunded
-//     quota lease is not charged again.
-
 // A call may carry an idempotency key, its ID. What was charged under it is stored in the
 // entry that charges it, for IDTTL of cluster time: the same call with the same ID gets the
 // same answer and is not charged again. A call that was denied or fully refunded is decided
@@ -33,6 +24,15 @@ import (
 // front end has checked that they may use that key.
 
 // storedCharge is a [record.Charge] with its place in the table.
+//
+// Retries and refunds together:
+//
+//   - Except in a log, an old charge can get less back after more than 32 scattered refunds on one
+//     limit.
+//   - After a partial refund, a retry of the call returns the first answer. After a full refund,
+//     where n is at least the cost, the retry is a new charge, and a late repeat of the refund
+//     applies to it. For RL.TAKEALL, only the fully refunded limits are decided afresh. A refunded
+//     quota lease is not charged again.
 type storedCharge struct {
 	record.Charge
 	owner  call.Owner

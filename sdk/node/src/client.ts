@@ -16,11 +16,18 @@ import { CLOSE_MS, Settler, type Stats } from "./settler.js";
 import { MAX_MS, now } from "./time.js";
 
 export interface Options {
-  /** The nodes' RESP listeners, such as `127.0.0.1:6381`. */
+  /**
+   * The nodes' RESP listeners, such as `127.0.0.1:6381`.
+   * There can be up to 64. 1,000 calls of a client can queue at the leader, and further ones poll.
+   */
   addrs?: readonly string[];
   /** Connects to `addrs` with TLS. `true` trusts the default CAs. */
   tls?: boolean | TlsOptions;
-  /** In place of `addrs`, for runtimes without sockets: the HTTP listeners, such as `http://127.0.0.1:8381`. */
+  /**
+   * In place of `addrs`, for runtimes without sockets: the HTTP listeners, such as `http://127.0.0.1:8381`.
+   * For TLS, use `https://` and `NODE_EXTRA_CA_CERTS`. `fetch` cannot connect while a name's lookup takes
+   * longer than an attempt, so with slow DNS, use `addrs`.
+   */
   urls?: readonly string[];
   /** Default: the default user. */
   user?: string;
@@ -31,7 +38,11 @@ export interface Options {
   attemptTimeoutMs?: number;
   /** What decides when the cluster cannot. Default: `closed`. */
   fallback?: Fallback;
-  /** How long a call with a fallback waits for the cluster. Default: 200 ms. */
+  /**
+   * How long a call with a fallback waits for the cluster. Default: 200 ms.
+   * In a long outage, two calls a second still wait, as probes. Over `urls`, a very busy process can fall
+   * back before it learns that its login or call is refused.
+   */
   fallbackTimeoutMs?: number;
   /** If false, the client uses the first node that works, and returns to an earlier one when that works again. Default: true. */
   followLeader?: boolean;
@@ -66,7 +77,10 @@ function linksOf({ addrs, tls, urls, user, password }: Options, attemptMs: numbe
   return nodes.map((url, i) => new HttpLink(String(url), i, settings));
 }
 
-/** A client of one cluster. Create it once and share it. */
+/**
+ * A client of one cluster. Create it once and share it.
+ * Pending commits keep the process alive for 15 s, but idle connections do not.
+ */
 export class Limitd extends Operations {
   readonly #decider: Decider;
   readonly #holds: Holds;

@@ -18,7 +18,16 @@ export interface Hold extends Decision {
   signal: AbortSignal;
   /** Sets what is committed when the work ends, even if it throws afterwards. It throws once the hold has ended. */
   report(report: Report): void;
-  /** Keeps the hold until a stream ends for any reason, and settles it then. Use the returned stream in place of the source. */
+  /**
+   * Keeps the hold until a stream ends for any reason, and settles it then. Use the returned stream in place
+   * of the source.
+   * If your function creates and returns a `ReadableStream` or `Response`, the SDK calls `hold.stream` for
+   * you, unless the hold has expired. Call it yourself for a response from `fetch` or of a subclass.
+   * If the consumer stops, the call's `signal` aborts, or nobody reads for `ttlMs`, the source is closed and
+   * the hold is committed. Pass `hold.signal` to whatever the source awaits, or closing can take up to
+   * `ttlMs` (2 s once the hold is lost).
+   * Cancel or destroy a stream that you no longer need, because a silent source can otherwise keep its hold.
+   */
   stream<T>(source: ReadableStream<T>): ReadableStream<T>;
   stream(source: Response): Response;
   stream<T extends AsyncIterable<unknown> & { readableObjectMode: boolean }>(source: T): T;

@@ -34,10 +34,18 @@ def blocking(
 
 
 class Hold(BaseHold):
-    """A cost that is set aside. A with block commits it, or cancels it on an error before any report."""
+    """A cost that is set aside. A with block commits it, or cancels it on an error before any report.
+
+    An invalid report raises, and commits the estimate. The work counts as cancelled after
+    CancelledError, GeneratorExit, KeyboardInterrupt, SystemExit or a framework's disconnect error.
+    Without a with block, commit or cancel the hold yourself, unless it has a stream.
+    """
 
     def commit(self) -> None:
-        """End the hold now, and charge what was reported or else the estimate."""
+        """End the hold now, and charge what was reported or else the estimate.
+
+        An unanswered commit is retried in the background, even if it raises Unavailable.
+        """
         run(self._state.end(commit=True))
 
     def cancel(self) -> None:
@@ -45,7 +53,12 @@ class Hold(BaseHold):
         run(self._state.end(commit=False))
 
     def stream(self, source: Iterable[T]) -> Stream[T]:
-        """Renew the hold until the returned iterator ends, and settle it then instead of at the end of the block."""
+        """Renew the hold until the returned iterator ends, and settle it then instead of at the end of the block.
+
+        A thread notices a hang-up only between items.
+
+        A stream whose hold is lost, or that nobody reads for ttl, is committed and raises HoldLost.
+        """
         if not isinstance(source, Iterable):
             raise InvalidCall(f"a {type(source).__name__} is not iterable; an async source needs an AsyncClient")
         tie = Tie(self._state, source)
@@ -77,6 +90,12 @@ class Client(BaseClient):
     """Calls a cluster. Share one client between threads; it also works after a fork.
 
     addrs has the host:port of each node's RESP listener, as a list or with commas. It connects on first use.
+
+    Times are in seconds, tls is an ssl.SSLContext, and pool_size is the number of connections to
+    each node. The logger "limitd" records fallbacks and lost commits.
+
+    In any call, id="" raises InvalidCall, because a missing value would let a repeat take effect
+    twice. To have an ID generated, leave id out.
     """
 
     def __init__(self, addrs: str | Sequence[str], **options: Unpack[Options]) -> None:
@@ -142,7 +161,12 @@ class Client(BaseClient):
     list_bans = blocking(Operations.list_bans)
 
     def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
-        """End all calls and streams, and wait up to timeout for running blocks and pending commits."""
+        """End all calls and streams, and wait up to timeout for running blocks and pending commits.
+
+        At a normal exit, the client waits for pending commits without this call. It does not wait
+        for with blocks that are still running, and commits their holds as failures. A block that is
+        still running when close commits it ends with HoldLost.
+        """
         self._begin_close(timeout)
         cluster, backlog = self._cluster(), self._backlog()
         backlog.draining = cluster.closing = True

@@ -81,6 +81,9 @@ def rate_limit(client: Client | AsyncClient, limit: Limit[Request], **options: U
 
     limit applies to each address, or is a function from the request to a Call, or to None for no limit.
     That function and on_refusal may be async. settle and on_refusal need handle_errors(app).
+
+    A refusal's body has only the field detail until you call handle_errors(app). A route that
+    returns its own Response gets no headers.
     """
     guard = Guard(client, limit, ip_key, _view_name, **options)
 

@@ -96,6 +96,8 @@ def rate_limit(
     """Decorates a view. Put it below the route's decorator.
 
     limit applies to each address, or is a function from the request to a Call, or to None for no limit.
+
+    In Flask 2.2, settle needs the package blinker.
     """
     guard = Guard(client, limit, ip_key, lambda request: str(request.endpoint), **options)
     guard.require_sync()

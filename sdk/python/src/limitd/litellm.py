@@ -111,6 +111,10 @@ class Budgets(CustomLogger):
     """A callback that checks each request against a policy. ttl must exceed the longest request, in seconds.
 
     hang_up_pays is "usage", for what LiteLLM has counted until then, or "estimate", for at least the estimate.
+
+    The logger "limitd" warns of each request that pays its estimate. Its field reason is hang_up,
+    failure, no_usage if the usage or price is not known, or no_report if LiteLLM did not report in
+    time. count is the total for that reason in this process.
     """
 
     def __init__(
