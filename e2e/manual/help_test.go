@@ -21,9 +21,10 @@ import (
 //	COMMAND              must succeed
 //	until COMMAND        is repeated until it succeeds
 //	start NAME: COMMAND  runs in the background, and on the host NAME if that ends in .example
+//	await NAME: TEXT     waits until what was started has printed TEXT
 //	stop|kill|wait NAME  ends what was started, or waits for its end
 //	name NAME HOST ...   points a DNS name at hosts
-var helpStep = regexp.MustCompile(`(?m)^(?:(until|start|stop|kill|wait|name) )?(?:([\w.]+): )?([^#\n].*)`)
+var helpStep = regexp.MustCompile(`(?m)^(?:(until|start|await|stop|kill|wait|name) )?(?:([\w.]+): )?([^#\n].*)`)
 
 // helpPrelude defines the reader's own programs and variables.
 const helpPrelude = `set -o pipefail
@@ -142,6 +143,8 @@ func (s *helpScenario) do(verb, name, text string) {
 			h.Shell(`cp "$1"/* .`, s.lan.Hub.Dir)
 		}
 		s.started[name] = h.Start(s.env, "bash", "-c", "exec "+text)
+	case "await":
+		s.started[name].AwaitLog(text)
 	case "name":
 		var addresses []string
 		for _, host := range words[1:] {
