@@ -29,8 +29,10 @@ func startRig(t *testing.T, flags ...string) *rig {
 	return startRigAt(t, time.Hour, patience, flags...)
 }
 
-// startRigAt takes the lag of cluster time, and the timeout of the callers' proxy.
+// startRigAt takes the lag of cluster time, and the timeout of the callers' proxy. It makes the test
+// parallel, because a rig mostly waits for its faults.
 func startRigAt(t *testing.T, lag, timeout time.Duration, flags ...string) *rig {
+	t.Parallel()
 	r := &rig{site: newSite(t, flags...), relays: relays{steps: make(chan step)}}
 	first := r.addNodes()
 	framework.Eventually(t, time.Minute, "the first cluster starts", func() bool {

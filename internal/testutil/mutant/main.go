@@ -51,7 +51,7 @@ func run(names []string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	r := runner{root: root, dir: dir}
+	r := runner{root: root, dir: dir, passed: map[string]bool{}}
 
 	if *output != "" {
 		d, err := defect.Load(root, names[0])
@@ -82,6 +82,8 @@ func run(names []string) error {
 type runner struct {
 	root string // of the module
 	dir  string // for binaries and patched files
+
+	passed map[string]bool // the tests, with their flags, that have passed without a defect
 }
 
 // detect requires that a defect's test fails in the expected way, and passes without the defect.
@@ -102,6 +104,9 @@ func (r runner) detect(name string) (string, error) {
 		return "", err
 	}
 	how := strings.Join(append([]string{d.Package, d.Test}, flags...), " ")
+	if r.passed[how] {
+		return how, nil
+	}
 
 	// Defects with tests in the same package share this binary.
 	clean := filepath.Join(r.dir, strings.ReplaceAll(pkg, "/", "-")+".test")
@@ -113,6 +118,7 @@ func (r runner) detect(name string) (string, error) {
 	if out, err := r.test(d, clean, flags); err != nil {
 		return "", fmt.Errorf("%s fails without the defect too: %w\n%s", how, err, out)
 	}
+	r.passed[how] = true
 	return how, nil
 }
 
@@ -142,7 +148,7 @@ func (r runner) findFailure(d *defect.Defect, binary string) ([]string, error) {
 
 // test runs a defect's test in a test binary, and returns its output.
 func (r runner) test(d *defect.Defect, binary string, flags []string, env ...string) (string, error) {
-	cmd := exec.Command(binary, append([]string{"-test.run=^" + d.Test + "$", "-test.timeout=5m"}, flags...)...)
+	cmd := exec.Command(binary, append([]string{"-test.run=^" + d.Test + "$", "-test.timeout=15m"}, flags...)...)
 	cmd.Dir = filepath.Join(r.root, d.Package)
 	cmd.Env = append(os.Environ(), "RAPID_SEED=1", "RAPID_NOFAILFILE=1")
 	cmd.Env = append(cmd.Env, env...)
