@@ -15,10 +15,8 @@ const maxBatch = 64
 
 // sharing says with which others a call may be sent. The zero value sends it alone.
 //
-// Charges that begin at the same moment, under the same policy or none, are sent together, up to 64
-// in one write. They are also answered together, so under asynchronous durability all of them wait
-// for the commit if one has to. Holds, retries, waiting calls and calls without an ID are sent
-// alone.
+// The calls of a batch are answered together, so under asynchronous durability all of them wait for
+// the commit if one has to. Holds, retries, waiting calls and calls without an ID are sent alone.
 type sharing struct {
 	// allowed is set for charges with an ID, which can be repeated if the connection breaks. It is
 	// not set for holds, because they would make an asynchronous batch wait for the commit.

@@ -15,6 +15,14 @@ const maxLocalKeys = 100_000
 
 // LocalLimit is a token bucket for each key in this process's memory, for Request.Fallback.
 // Create it once and share it between requests. It tracks 100,000 keys; more share one bucket.
+//
+// When a request fails although it has a fallback, or the reverse:
+//
+//   - Until the cluster counts as down, a request whose context ends before FallbackTimeout fails,
+//     even with FailOpen. Otherwise a caller could escape the limit by choosing a short deadline.
+//   - A request also fails if its context ends while a new client waits for its first connection.
+//   - On later connections, requests fall back while a TLS handshake takes longer than
+//     FallbackTimeout, even if the certificate is then refused.
 type LocalLimit struct {
 	count, period float64
 	seed          maphash.Seed

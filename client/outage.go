@@ -18,14 +18,6 @@ const (
 var errStillDown = fmt.Errorf("%w: it is still down", ErrUnavailable)
 
 // outage lasts from a request that got no decision until a probe is answered.
-//
-// When a request fails although it has a fallback, or the reverse:
-//
-//   - Until the cluster counts as down, a request whose context ends before FallbackTimeout fails,
-//     even with FailOpen. Otherwise a caller could escape the limit by choosing a short deadline.
-//   - A request also fails if its context ends while a new client waits for its first connection.
-//   - On later connections, requests fall back while a TLS handshake takes longer than
-//     FallbackTimeout, even if the certificate is then refused.
 type outage struct {
 	lasted atomic.Int64 // until the latest failure
 }

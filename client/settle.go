@@ -20,19 +20,6 @@ const (
 var errQueueFull = fmt.Errorf("%d settlements are already waiting for the cluster", maxQueued)
 
 // settlement is a commit or a cancel.
-//
-// In all SDKs, the middleware also counts these as a failure:
-//
-//   - A settle function that throws, or returns something other than "ok", "fail" or "free".
-//   - A report that the SDK finds invalid, such as a negative cost. If the SDK accepts a report and
-//     the cluster refuses it, the estimate is charged. A reported failure then still counts, but a
-//     reported success does not trigger reset_on_success.
-//   - A disconnect or broken response that the adapter notices. A client that hangs up before it is
-//     admitted is not charged, if the server notices in time.
-//   - In Hono, protect, Flask and Django, a streamed body that nobody reads for the hold's ttl. It
-//     is cut off.
-//   - A response whose hold was lost, unless the handler has reported an outcome.
-//   - A hold that the handler commits itself without an outcome.
 type settlement struct {
 	args    []any
 	instead []any     // what to send if the node calls args invalid; nil: nothing

@@ -45,7 +45,7 @@ func waitAOF(c *client, dst []byte, args [][]byte) []byte {
 // confirm reads counts and a timeout. It returns 1 once the connection's writes are committed,
 // and 0 if any may be lost.
 //
-// Both commands keep working when the proxy moves a connection to another node. A loss is reported
+// WAIT and WAITAOF keep working when the proxy moves a connection to another node. A loss is reported
 // once. A write is reported as possibly lost if it got -INDOUBT, or went unconfirmed through more
 // than 64 changes of leader. Neither command blocks for more than 10 s, even with a timeout of 0.
 func (c *client) confirm(args [][]byte) (int64, error) {

@@ -20,10 +20,10 @@ const certPoll = 5 * time.Second
 //   - The node watches the files of tls.cert, tls.key, tls.client_ca, peers.cert, peers.key and
 //     peers.ca. Changes to the configuration, passwords and the cluster secret still need a reload.
 //   - If a file is incomplete, the key does not match or the certificate is not currently valid,
-//     the node keeps the previous files and tries again. It logs cannot load the changed
-//     certificate files once, and sets limitd_reload_failed.
+//     the node keeps the previous files and tries again. It logs "cannot load the changed
+//     certificate files" once, and sets limitd_reload_failed.
 //
-// From 14 days before a certificate expires, the node logs the TLS certificate expires soon once a
+// From 14 days before a certificate expires, the node logs "the TLS certificate expires soon" once a
 // day. After it has expired, the node logs an error instead. A node can start with an expired
 // certificate for clients, but not for peers.
 type certWatch struct {

@@ -28,9 +28,7 @@ func collectorPercent(live uint64) int {
 
 // paceCollector fits the collector to the size of the heap until end is called, unless GOGC or GOMEMLIMIT say what the operator wants.
 //
-// A large node collects garbage when its heap has grown by a quarter, unless you set GOGC or
-// GOMEMLIMIT. Under a cgroup limit it also aims to stay below 90% of that, unless you set
-// GOMEMLIMIT or AUTOMEMLIMIT=off.
+// Under a cgroup limit, a node also aims to stay below 90% of that, unless GOMEMLIMIT or AUTOMEMLIMIT=off is set.
 func paceCollector() (end func()) {
 	percent := debug.SetGCPercent(defaultPercent)
 	if percent != defaultPercent || debug.SetMemoryLimit(-1) != math.MaxInt64 {

@@ -10,10 +10,6 @@ import (
 // which they were first set.
 //
 // The methods of table charge nothing. A script reaches them through those of the VM below.
-//
-//   - Lua lets the length of an array end at any gap. In limitd it is the highest index up to
-//     200,000, so #{[60]=1} is 60, and 0 in Redis. unpack and table.concat use that length too, so
-//     use pairs for such a table.
 type table struct {
 	elements []value // from key 1 on, and never nil
 	sparse   sparse  // the elements above those

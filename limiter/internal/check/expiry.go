@@ -26,15 +26,6 @@ type DuePage struct {
 }
 
 // Due reads a page of the table.
-//
-// When an expired hold is charged:
-//
-//   - A new leader waits 10 s before it charges, so that settlements that were queued during an
-//     outage can arrive.
-//   - A hold keeps the on_expiry that it was made under. It is charged once, to the period that is
-//     open when the leader charges it.
-//   - To refund such a charge, the check needs an ID that is still stored by then. Give it an IDTTL
-//     longer than the hold's ttl plus limits.id_ttl.
 func (hs *Holds) Due(cursor uint64) (page DuePage) {
 	page.Cursor = hs.tx.ScanRecords(policyHolds, cursor, duePageHolds, func(name []byte, r fsm.Record) {
 		owner, isHold := record.OwnerOfHold(r.Ident)
@@ -63,6 +54,15 @@ func (hs *Holds) isDue(h *record.Hold) bool {
 // later, the leader charges the estimate with the outcome fail, even past the limit. It then
 // forgets the hold, so a later commit is an error. limitd_holds_charged_on_expiry_total counts
 // these holds.
+//
+// When an expired hold is charged:
+//
+//   - A new leader waits 10 s before it charges, so that settlements that were queued during an
+//     outage can arrive.
+//   - A hold keeps the on_expiry that it was made under. It is charged once, to the period that is
+//     open when the leader charges it.
+//   - To refund such a charge, the check needs an ID that is still stored by then. Give it an IDTTL
+//     longer than the hold's ttl plus limits.id_ttl.
 func (hs *Holds) ChargeDue(q *request.ChargeHold) (bool, error) {
 	if len(q.Owner) != 8 {
 		return false, errors.New("that is not the owner of a hold")

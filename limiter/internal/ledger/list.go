@@ -18,15 +18,6 @@ type Series struct {
 }
 
 // Totals returns all totals of a key.
-//
-// Rare rows of a listing:
-//
-//   - used includes credits_used. It shows the total instead of a counter where the rule is not
-//     enforced, or the caller has no limit with the total's period.
-//   - With bill = "month", a daily limit has no total, so its row shows the counter in every mode.
-//     That row can lack credits that were spent under another limit, such as an override. The
-//     monthly total has them all.
-//   - A budget is listed under its first enforced rule, unless you name another.
 func (l *Ledger) Totals(key []byte) (all []Series) {
 	l.tx.Range(l.totalKey(key), func(subkey []byte, v txn.Value) {
 		p, ok := record.DecodePeriod(subkey)

@@ -40,6 +40,15 @@ type usagePage struct {
 //   - state is ok, exhausted or blocked. blocked_until is the end of a block or a zero override,
 //     not of a ban.
 //   - OVER compares used and held units with the capacity plus credits.
+//
+// Rare rows of a listing:
+//
+//   - used includes credits_used. It shows the total instead of a counter where the rule is not
+//     enforced, or the caller has no limit with the total's period.
+//   - With bill = "month", a daily limit has no total, so its row shows the counter in every mode.
+//     That row can lack credits that were spent under another limit, such as an override. The
+//     monthly total has them all.
+//   - A budget is listed under its first enforced rule, unless you name another.
 func (ls *Lister) Usage(p *policy.Policy, q UsageQuery, appliedAt int64) (rows []Usage, next uint64, err error) {
 	page := usagePage{Lister: ls, q: &q, policy: p, found: q.Cursor >= phase}
 	page.selected, err = q.rulesOf(p)

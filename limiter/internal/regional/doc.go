@@ -18,4 +18,8 @@
 //   - The backlog is the node's unconfirmed reports.
 //   - A node's share of a limit is the most that it may have unconfirmed. It also leaves that much
 //     of the limit as a margin, which only the leader admits.
+//
+// If the quorum needs a voter that is stopping, it waits for the reports for up to twice
+// raft.heartbeat. The non-voters then admit nothing locally for five times raft.heartbeat, because
+// new reports would find no leader. A rolling restart keeps the quorum, so it causes no such pause.
 package regional

@@ -16,18 +16,6 @@ func (b *Backlog) mayAdmit(c *call.Call, doc *policy.Compiled) bool {
 
 // Forwarding counts calls that go to the leader. It returns the number of the last report that they
 // must not overtake, or 0. doc is the document in use, or nil. leased says that the node has a read lease.
-//
-// The causes say this of a call:
-//
-//   - kind: Is of a kind that only the leader decides, or meets such a rule, even in shadow mode.
-//   - share: Costs more than what is left of the node's share, until its earlier admissions are
-//     confirmed.
-//   - margin: Would leave less than the share, or might be flagged because of unconfirmed units.
-//   - id: Has an ID that is in use, or would be denied and its ID is not new.
-//   - stale: Came while the node had no read lease, a report had been unconfirmed for
-//     raft.heartbeat, or the quorum was stopping.
-//   - full: Found no room in the node's backlog, memory or disk, or the user at limits.max_ids.
-//   - order: Was pipelined behind a forwarded call.
 func (b *Backlog) Forwarding(calls []call.Call, doc *policy.Compiled, leased bool) (number uint64) {
 	if doc == nil {
 		return 0
@@ -55,14 +43,7 @@ func (b *Backlog) Forwarding(calls []call.Call, doc *policy.Compiled, leased boo
 // precedes returns the number of the last report that could change the answer or the effect of a
 // call: one that shares a key or an ID with it.
 //
-// What waits for the reports:
-//
-//   - A forwarded call first waits for the reports of its own key, so it can take two round trips.
-//     If they take half of limits.request_timeout, it gets -TRYAGAIN.
-//   - If the quorum needs a voter that is stopping, it waits for the reports for up to twice
-//     raft.heartbeat. The non-voters then admit nothing locally for five times raft.heartbeat,
-//     because new reports would find no leader. A rolling restart keeps the quorum, so it causes no
-//     such pause.
+// Such a call can take two round trips. If the reports take half of limits.request_timeout, it gets -TRYAGAIN.
 func (b *Backlog) precedes(c *call.Call, doc *policy.Compiled) (number uint64) {
 	for i := range call.SubCalls(c) {
 		number = max(number, b.precedes(&c.Body.Calls[i], doc))
