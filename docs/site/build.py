@@ -16,6 +16,7 @@ ROOT = Path(__file__).resolve().parents[2]
 SITE = ROOT / "site"
 SUMMARY = Path("docs/README.md")
 LINK = re.compile(r"(?<=\]\()[^):# ]+(?=[#)])")  # the path of a relative link
+DOWNLOADED = (".yaml", ".yml", ".toml", ".sh")  # a browser does not show these, so each gets a page
 
 
 def read(page: Path) -> str:
@@ -49,11 +50,15 @@ def reachable(pages: list[Path]) -> list[Path]:
     return found
 
 
+def viewable(link: str) -> str:
+    return f"{link}.html" if link.endswith(DOWNLOADED) else link
+
+
 def site_link(page: Path, link: str) -> str:
     """mdBook turns README.md into index.html, but leaves the links to it as they are."""
     if (ROOT / target(page, link)).is_dir():
         return f"{link}/files.html"
-    return re.sub(r"README\.md$", "index.md", link)
+    return re.sub(r"README\.md$", "index.md", viewable(link))
 
 
 def stage(path: Path, source: Path) -> None:
@@ -62,11 +67,19 @@ def stage(path: Path, source: Path) -> None:
         write(source / path, LINK.sub(lambda m: site_link(path, m[0]), read(path)))
     elif (ROOT / path).is_dir():
         names = [html.escape(str(child.relative_to(path))) for child in children(path)]
-        items = "".join(f'<li><a href="{name}">{name}</a>' for name in names)
+        items = "".join(f'<li><a href="{viewable(name)}">{name}</a>' for name in names)
         write(source / path / "files.html", f"<!doctype html><title>{html.escape(str(path))}</title><ul>{items}</ul>")
     else:
         (source / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / path, source / path)
+        if path.suffix in DOWNLOADED:
+            write(source / f"{path}.html", file_page(path))
+
+
+def file_page(path: Path) -> str:
+    name = html.escape(path.name)
+    head = f'<!doctype html><meta charset="utf-8"><title>{name}</title>'
+    return f'{head}<a href="{name}" download>Download {name}</a><pre>{html.escape(read(path))}</pre>'
 
 
 def title(page: Path) -> str:

@@ -18,6 +18,9 @@ try {
     await page.locator('.mermaid svg[aria-roledescription="sequence"]').waitFor();
     if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/site-${name}.png` });
   }
+  await page.goto(`${site}/docs/gateways.html`);
+  await page.getByRole("link", { name: "ingress-nginx.yaml" }).click();
+  await page.locator("pre", { hasText: "auth-cache-key" }).waitFor();
   await page.goto(`${site}/index.html`);
   await page.locator(".mermaid svg.flowchart").waitFor();
   assert.deepEqual(faults, []);
