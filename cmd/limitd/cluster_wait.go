@@ -89,6 +89,9 @@ func waitForCluster(ctx context.Context, ask func(ctx context.Context, addr, wha
 		if len(polled) == 0 {
 			return nil
 		}
+		if len(polled) == 1 && strings.Contains(polled[0], "ERR unknown command") {
+			return fmt.Errorf("that server is not limitd, so pass a node's address as --addr: %s", polled[0])
+		}
 		// A poll that the deadline cut short would blame healthy nodes.
 		if deadline, _ := ctx.Deadline(); missing == nil || time.Now().Before(deadline) {
 			missing = polled

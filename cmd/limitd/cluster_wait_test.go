@@ -116,3 +116,14 @@ func TestWaitBlamesOnlyTheDeadMachine(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitEndsAtARedis(t *testing.T) {
+	asked := 0
+	err := waitForCluster(t.Context(), func(context.Context, string, string) ([]object, error) {
+		asked++
+		return nil, errors.New("127.0.0.1:6380: ERR unknown command 'RL.CLUSTER'")
+	}, nil, time.Minute)
+	if asked != 1 || err == nil || !strings.Contains(err.Error(), "not limitd") {
+		t.Errorf("after %d questions: %v", asked, err)
+	}
+}

@@ -36,7 +36,8 @@ func (l *local) listenForProxy() (err error) {
 		return fmt.Errorf("the proxy cannot listen on %s: %w; choose other ports with --port", addr, osutil.Cause(err))
 	}
 	if err != nil {
-		fmt.Fprintf(l.out, "Running without the proxy, which cannot listen on %s: %v\n", addr, osutil.Cause(err))
+		fmt.Fprintf(os.Stderr, "Running without the proxy, which cannot listen on %s: %v. Give limitd's commands --addr %s\n",
+			addr, osutil.Cause(err), loopback(l.Port))
 	}
 	return nil
 }
