@@ -17,9 +17,14 @@ const (
 	pauseImage = "registry.example.com/pause:1"
 	released   = "4f0d017" // the commit of the first chart, and the tag of its image
 
-	// The last release with a lower feature level. Its source is in state("previous").
+	// The last release whose chart shares one ConfigMap, and whose image does not report its feature level.
+	// Its source is in state("previous").
 	previousCommit = "2d817c0"
 	previousTag    = "0.5.0"
+
+	// The release that the guide returns to. Its source is in state("last").
+	lastCommit = "8577cc4"
+	lastTag    = "0.6.0"
 )
 
 // The tags of this tree's image: the one that the guide installs, and the one that it upgrades to.
@@ -27,7 +32,7 @@ const installedTag, upgradedTag = "0.7.0", "0.7.1"
 
 // sources returns the tree of each earlier image.
 func sources() map[string]string {
-	return map[string]string{released: state("source"), previousTag: state("previous")}
+	return map[string]string{released: state("source"), previousTag: state("previous"), lastTag: state("last")}
 }
 
 // buildRelease builds this tree's image and chart as a release does, and the binary that the guides call.
@@ -39,7 +44,7 @@ func buildRelease(ctx context.Context) error {
 // buildStages does the work of each earlier Dockerfile's first stage, whose base image would need a registry.
 func buildStages(ctx context.Context) error {
 	const export = `git -C ../.. archive --prefix="$3"/ "$1" | tar -x -C "$2"`
-	for dir, commit := range map[string]string{"source": released, "previous": previousCommit} {
+	for dir, commit := range map[string]string{"source": released, "previous": previousCommit, "last": lastCommit} {
 		if err := run(ctx, "bash", "-o", "pipefail", "-c", export, "-", commit, state(), dir); err != nil {
 			return fmt.Errorf("a shallow clone needs git fetch --unshallow: %w", err)
 		}
@@ -81,6 +86,7 @@ func buildImages() error {
 		build("pause", tool("debian/usr/bin"), pauseImage),
 		build(released, state(released), repository+":"+released),
 		build(previousTag, state(previousTag), repository+":"+previousTag),
+		build(lastTag, state(lastTag), repository+":"+lastTag),
 	))
 }
 
@@ -91,6 +97,7 @@ func importImages() error {
 		ctr+"import --base-name="+repository+" "+state("dist", "limitd_"+installedTag+"_image.tar"),
 		ctr+"import "+state(released+".tar"),
 		ctr+"import "+state(previousTag+".tar"),
+		ctr+"import "+state(lastTag+".tar"),
 		ctr+"tag --force "+repository+":"+installedTag+" "+repository+":"+upgradedTag,
 	)
 }

@@ -114,28 +114,41 @@ func TestUpgrade(t *testing.T) {
 	load.check("repair of an unchecked upgrade", maxGap)
 }
 
-func TestPreviousRelease(t *testing.T) {
-	t.Parallel()
+// upgradeAndReturn follows the guide from a release with a feature level, back to it, and forward for good.
+func upgradeAndReturn(t *testing.T, tag, level string) (*namespace, *load) {
 	const (
 		section = "Return to the previous release"
 		status  = "kubectl exec limitd-0 -- limitd cluster status --json"
 	)
 	ns := newNamespace(t)
-	ns.sh("helm install limitd " + state("previous", chart) + image + " --set image.tag=" + previousTag + " --wait")
+	ns.sh("helm install limitd " + sources()[tag] + "/" + chart + image + " --set image.tag=" + tag + " --wait")
 	load := ns.startLoad("limitd", nil)
-	back := ns.block(section, "sh", "image.tag="+previousTag)
+	adapt := strings.NewReplacer(lastTag, tag, "featureLevel=7", "featureLevel="+level)
+	back := adapt.Replace(ns.block(section, "sh", "image.tag="+lastTag))
 
-	ns.follow(section, "featureLevel=6")
+	ns.sh(adapt.Replace(ns.block(section, "sh", "featureLevel=7")))
 	ns.awaitVoters(3)
 	ns.sh(back)
 	ns.awaitVoters(3)
-	ns.want(ns.field("pods "+nodes, "..spec.containers[0].image"), `^(\S+:`+previousTag+` ?){3}$`)
+	ns.want(ns.field("pods "+nodes, "..spec.containers[0].image"), `^(\S+:`+tag+` ?){3}$`)
 	load.check("upgrade and return to the previous release", maxGap)
 
 	ns.follow(section, "featureLevel=0")
 	ns.await(status, `"writes_entry": 8`)
-	ns.refused(back, "at feature level 8, and the image reads at most level 6")
-	ns.refused(upgrade+" --set featureLevel=6", "already at feature level 8")
+	ns.refused(back, "at feature level 8, and the image reads at most level "+level)
+	ns.refused(upgrade+" --set featureLevel="+level, "already at feature level 8")
+	return ns, load
+}
+
+func TestLastRelease(t *testing.T) {
+	t.Parallel()
+	_, load := upgradeAndReturn(t, lastTag, "7")
+	load.check("refused returns", maxGap)
+}
+
+func TestPreviousRelease(t *testing.T) {
+	t.Parallel()
+	ns, load := upgradeAndReturn(t, previousTag, "6")
 
 	// The old revision's Job cannot know.
 	good := ns.deployedRevision()
