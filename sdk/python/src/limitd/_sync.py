@@ -91,6 +91,8 @@ class Client(BaseClient):
 
     addrs has the host:port of each node's RESP listener, as a list or with commas. It connects on first use.
 
+    The options are username, password, db, tls, timeout, attempt_timeout, follow_leader, pool_size,
+    fallback and fallback_timeout.
     Times are in seconds, tls is an ssl.SSLContext, and pool_size is the number of connections to
     each node. The logger "limitd" records fallbacks and lost commits.
 
