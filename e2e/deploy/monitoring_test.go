@@ -107,6 +107,9 @@ user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key)+f
 		if strings.HasPrefix(r.Alert, "LimitdSDK") { // applications export these
 			continue
 		}
+		if r.Alert == "LimitdShardBlocked" { // only a shard exports its metric, which the suite shards checks
+			continue
+		}
 		await(regexp.MustCompile(`limitd_\w+(\{.*?\})?`).FindAllString(r.Expr, -1)...)
 	}
 	for _, h := range []string{"limitd_fsync_duration_seconds", "limitd_request_duration_seconds"} { // sums and buckets have one unit
