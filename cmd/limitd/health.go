@@ -56,11 +56,24 @@ Exit codes: 0 ready, 1 not ready, 2 the node could not be asked.`,
 	return cmd
 }
 
+// reopenTime is how long a sticky check tries to reach the node, which reopens its listeners during a recovery.
+const reopenTime = 2 * time.Second
+
+func isUnanswered(err error) bool {
+	_, replied := client.ErrorReply(err)
+	return err != nil && !replied
+}
+
 // notReady returns why the node is not ready, or "" if it is.
 func (c *remote) notReady(ctx context.Context, timeout time.Duration, sticky bool) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	info, err := c.Call(ctx, timeout, "INFO", "persistence", "raft")
+	ask := func() (any, error) { return c.Call(ctx, timeout, "INFO", "persistence", "raft") }
+	info, err := ask()
+	for end := time.Now().Add(min(reopenTime, timeout/2)); sticky && isUnanswered(err) && time.Now().Before(end); {
+		time.Sleep(50 * time.Millisecond)
+		info, err = ask()
+	}
 	if err != nil {
 		return "", err
 	}

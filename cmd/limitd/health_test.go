@@ -1,0 +1,40 @@
+package main
+
+import (
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/client"
+)
+
+// A node closes its connections when it restarts within its process for a recovery.
+func TestStickyCheckOutlastsAClosedConnection(t *testing.T) {
+	for _, sticky := range []bool{false, true} {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ln.Close()
+		var restarted atomic.Bool
+		go redcon.Serve(ln, func(conn redcon.Conn, cmd redcon.Command) {
+			switch {
+			case !strings.EqualFold(string(cmd.Args[0]), "INFO"):
+				conn.WriteError("ERR unknown command")
+			case restarted.Swap(true):
+				conn.WriteBulkString("# Raft\r\nraft_role:waiting\r\nwas_ready:1\r\n")
+			default:
+				conn.Close()
+			}
+		}, nil, nil)
+		c := remote{Client: client.Client{Addr: ln.Addr().String(), AnyState: true}}
+		reason, err := c.notReady(t.Context(), time.Minute, sticky)
+		if reason != "" || (err == nil) != sticky {
+			t.Errorf("sticky %v: %q, %v", sticky, reason, err)
+		}
+	}
+}
