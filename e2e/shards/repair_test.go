@@ -148,3 +148,21 @@ func TestRecoverDuringASplit(t *testing.T) {
 	r.succeeds(r.startSplit(a, b))
 	r.checkSettled(r.shards, 0, 0, 1, 1)
 }
+
+// A cluster without a map would count every key from zero, so it gets no call, even as the proxy moves to it.
+func TestEmptyClusterTakesAShardsName(t *testing.T) {
+	s := startSite(t)
+	s.enable()
+	p := s.startProxy("--timeout", "20s")
+	b := s.split(s.shards[0])
+	port := dial(t, p.addr(1), nil).WithTimeout(patience)
+	framework.Eventually(t, time.Minute, "shard 1 serves", func() bool { return port.Incr(t.Context(), tags[3]).Err() == nil })
+	b.wipe()
+	s.run("cluster", "init", "--addr", b.addr)
+	waiting := make(chan error)
+	go func() { waiting <- port.Incr(t.Context(), tags[3]).Err() }()
+	p.AwaitLog("moved to another cluster")
+	if err := <-waiting; err == nil {
+		t.Error("the empty cluster has counted a call")
+	}
+}

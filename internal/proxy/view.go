@@ -141,6 +141,9 @@ func (ns *nodes) chooseHistory(now time.Time, before int) int {
 		ns.cfg.Log.Warn("moved to another cluster", "cluster", ns.history.served.String(), "previous", previous.String(), "reason", reason)
 		for _, n := range ns.byKey {
 			n.dialed = time.Time{} // the previous cluster is reported only if an address leads to it again
+			if ns.cfg.Admit != nil && n.err == nil && ns.history.serves(n.status.History) {
+				n.err = ns.cfg.Admit(n.status) // note has not asked while the node was foreign
+			}
 		}
 	}
 	if len(s.sightings) > 1 && (len(s.sightings) > before || ns.history.served != previous) && ns.history.served.Known() {

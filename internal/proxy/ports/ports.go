@@ -195,10 +195,10 @@ func (ps *Ports) admit(shard int, st link.Status) error {
 		}
 	}
 	switch {
-	case ps.newest.ID == "" || !st.History.Known():
+	case ps.newest.ID == "":
 	case ps.tried < len(ps.newest.Shards) && ps.newest.Step != shards.Planned: // the node might name a port that is taken
 		return errors.New("the proxy is opening the shards' ports")
-	case st.Shards == nil: // it would serve every key
+	case st.Shards == nil: // it would serve every key, and so would an empty node that starts a cluster
 		return errors.New("the node has no shard map; if that lasts, run limitd shard list")
 	case ps.newest.Find(st.History.String()) != shard:
 		return errors.New("the map names another cluster for this shard; if it has been restored or recovered, run limitd shard repair")
