@@ -15,7 +15,7 @@ jobs:
       GOFLAGS: -buildvcs=false
       LIMITD_TEST_REQUIRE_ALL: "1"
     runs-on: ubuntu-24.04
-    timeout-minutes: 220
+    timeout-minutes: 360
     container:
       image: golang:1.26-bookworm
       options: --privileged --init --shm-size 6g # the tests make network namespaces and loop devices

@@ -29,7 +29,7 @@ const kubeProxy = "kube-proxy --proxy-mode=iptables --cluster-cidr=10.244.0.0/16
 
 // startCluster runs in the sandbox, which is also the router between the machines and the tests' client.
 func startCluster() error {
-	for _, step := range []func() error{enterIsolated, buildImages, configureControlPlane, startControlPlane, startMachines, createVolumes} {
+	for _, step := range []func() error{enterIsolated, mountDisks, buildImages, configureControlPlane, startControlPlane, startMachines, createVolumes} {
 		if err := step(); err != nil {
 			return fmt.Errorf("%w\n%s", err, daemonLogs())
 		}
@@ -141,4 +141,15 @@ spec:
 func daemonLogs() []byte {
 	out, _ := exec.Command("sh", "-c", `cd "$1" && tail -n 5 *.log n*/*.log | cut -c-400`, "-", state()).CombinedOutput()
 	return out
+}
+
+// mountDisks keeps the pods' data in memory. They would otherwise share one disk with all machines'
+// containers, on which a sync can take a second.
+func mountDisks() error {
+	const mount = "mount -n --mkdir -t tmpfs -o mode=755 tmpfs "
+	lines := []string{mount + state("volumes")}
+	for _, m := range machines {
+		lines = append(lines, mount+state(m.name(), "lib", "kubelet"))
+	}
+	return runAll(lines...)
 }

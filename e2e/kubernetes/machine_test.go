@@ -173,7 +173,7 @@ containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 	})
 	return errors.Join(err, syscall.Sethostname([]byte(m.name())), runAll(
 		"mkdir -p "+dir+"/lib "+dir+"/log",
-		"mount --bind "+dir+"/lib /var/lib",
+		"mount --rbind "+dir+"/lib /var/lib",
 		"mount --bind "+dir+"/log /var/log",
 		"mount --make-rshared /", // with the pods; enterIsolated has cut it off from the sandbox
 		m.expand("ip address add 10.200.{n}.2/24 dev eth0"),
