@@ -59,21 +59,27 @@ Exit codes: 0 ready, 1 not ready, 2 the node could not be asked.`,
 // reopenTime is how long a sticky check tries to reach the node, which reopens its listeners during a recovery.
 const reopenTime = 2 * time.Second
 
-func isUnanswered(err error) bool {
-	_, replied := client.ErrorReply(err)
-	return err != nil && !replied
+// healthInfo returns the sections of INFO that say whether the node is ready.
+func (c *remote) healthInfo(ctx context.Context, timeout time.Duration, sticky bool) (any, error) {
+	// The last attempt needs time of its own, or its error would be a timeout instead of the cause.
+	retryUntil := time.Now().Add(min(reopenTime, timeout/2))
+	for {
+		info, err := c.Call(ctx, timeout, "INFO", "persistence", "raft")
+		if _, replied := client.ErrorReply(err); err == nil || replied {
+			return info, err
+		}
+		if !sticky || ctx.Err() != nil || time.Now().After(retryUntil) {
+			return nil, err
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
 }
 
 // notReady returns why the node is not ready, or "" if it is.
 func (c *remote) notReady(ctx context.Context, timeout time.Duration, sticky bool) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	ask := func() (any, error) { return c.Call(ctx, timeout, "INFO", "persistence", "raft") }
-	info, err := ask()
-	for end := time.Now().Add(min(reopenTime, timeout/2)); sticky && isUnanswered(err) && time.Now().Before(end); {
-		time.Sleep(50 * time.Millisecond)
-		info, err = ask()
-	}
+	info, err := c.healthInfo(ctx, timeout, sticky)
 	if err != nil {
 		return "", err
 	}

@@ -38,3 +38,17 @@ func TestStickyCheckOutlastsAClosedConnection(t *testing.T) {
 		}
 	}
 }
+
+// A retry after the timeout would report that it cannot connect.
+func TestStickyCheckOfASilentNodeEndsAtItsTimeout(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	c := remote{Client: client.Client{Addr: ln.Addr().String(), AnyState: true}}
+	_, err = c.notReady(t.Context(), 2*time.Second, true)
+	if err == nil || !strings.Contains(err.Error(), "waiting for a reply") {
+		t.Errorf("got %v, want a timeout while waiting for a reply", err)
+	}
+}
