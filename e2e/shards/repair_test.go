@@ -5,6 +5,7 @@ package shards
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -164,5 +165,8 @@ func TestEmptyClusterTakesAShardsName(t *testing.T) {
 	p.AwaitLog("moved to another cluster")
 	if err := <-waiting; err == nil {
 		t.Error("the empty cluster has counted a call")
+	}
+	if !regexp.MustCompile(`(?s:moved to another cluster.*)node is down.*no shard map`).MatchString(p.Out.String()) {
+		t.Error("the proxy does not say why it refuses the nodes")
 	}
 }

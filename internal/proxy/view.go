@@ -142,7 +142,10 @@ func (ns *nodes) chooseHistory(now time.Time, before int) int {
 		for _, n := range ns.byKey {
 			n.dialed = time.Time{} // the previous cluster is reported only if an address leads to it again
 			if ns.cfg.Admit != nil && n.err == nil && ns.history.serves(n.status.History) {
-				n.err = ns.cfg.Admit(n.status) // note has not asked while the node was foreign
+				// Admit was skipped while this node belonged to another cluster.
+				if n.err = ns.cfg.Admit(n.status); n.err != nil {
+					ns.cfg.Log.Warn("node is down", "node", n.addr(), "id", n.status.Node, "error", n.err)
+				}
 			}
 		}
 	}
