@@ -74,8 +74,8 @@ func TestGuard(t *testing.T) {
 		{"a cut beyond the state", logOf(20, Turn{10, 1, now + 1, VersionCut}, replace("k", "new", never), cut("s", 2, 2, "x", never)), Void, ""},
 		{"decided on a batch that never was", logOf(20, Turn{11, 1, now + 1, 1}, replace("k", "new", never)), Unknown,
 			"entry 20 of the log depends on entry 11, which this node has not applied (last applied: 10)"},
-		{"newer version", &raft.Log{Index: 20, Data: seal(append([]byte{9}, make([]byte, 40)...))}, Unknown,
-			fmt.Sprintf("entry 20 of the log: unknown entry version 9, this limitd reads versions up to %d: a newer release wrote the entry; upgrade this node", ReadsEntry)},
+		{"newer version", &raft.Log{Index: 20, Data: seal(append([]byte{ReadsEntry + 1}, make([]byte, 40)...))}, Unknown,
+			fmt.Sprintf("entry 20 of the log: unknown entry version %d, this limitd reads versions up to %d: a newer release wrote the entry; upgrade this node", ReadsEntry+1, ReadsEntry)},
 		{"damaged", &raft.Log{Index: 20, Data: []byte("nonsense, but long enough to be an entry")}, Unknown, "entry 20 of the log: corrupt entry"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
