@@ -16,7 +16,7 @@ const maxLocalKeys = 100_000
 // LocalLimit is a token bucket for each key in this process's memory, for Request.Fallback.
 // Create it once and share it between requests. It tracks 100,000 keys; more share one bucket.
 //
-// When a request fails although it has a fallback, or the reverse:
+// These exceptions apply to every fallback:
 //
 //   - Until the cluster counts as down, a request whose context ends before FallbackTimeout fails,
 //     even with FailOpen. Otherwise a caller could escape the limit by choosing a short deadline.
