@@ -129,6 +129,9 @@ func (vm *VM) fromReply(r *data.Reply, c *cost) value {
 	return t.value()
 }
 
+// replyItemBytes is charged for each item of a script's reply, besides its text.
+const replyItemBytes = 128
+
 func (vm *VM) toReply(v value, depth int) (r data.Reply) {
 	if depth > data.MaxDepth {
 		vm.raise("the reply is nested more than %d deep", data.MaxDepth)
@@ -143,7 +146,7 @@ func (vm *VM) toReply(v value, depth int) (r data.Reply) {
 	case kindTable:
 		r = vm.tableReply(v.table(), depth+1)
 	}
-	vm.alloc(128 + len(r.Text))
+	vm.alloc(len(r.Text))
 	return r
 }
 
@@ -157,19 +160,22 @@ func (vm *VM) tableReply(t *table, depth int) data.Reply {
 	if x := t.get(str("double")); x.kind == kindNumber {
 		return data.Reply{Type: data.ReplyDouble, Text: data.FormatFloat(x.number, 17)}
 	}
-	items := make([]data.Reply, 0, min(8, len(t.elements)))
 	if m := t.get(str("map")).table(); m != nil {
+		items := []data.Reply{}
 		for key, v := vm.next(m, value{}); !key.isNil(); key, v = vm.next(m, key) {
+			vm.alloc(2 * replyItemBytes)
 			items = append(items, vm.toReply(key, depth), vm.toReply(v, depth))
 		}
 		return data.Reply{Type: data.ReplyMap, Items: items}
 	}
-	for i := range t.length() {
-		v := t.element(i + 1)
-		if v.isNil() {
-			break
-		}
-		items = append(items, vm.toReply(v, depth))
+	n := len(t.elements)
+	for length := t.length(); n < length && !t.element(n+1).isNil(); {
+		n++
+	}
+	vm.alloc(n * replyItemBytes)
+	items := make([]data.Reply, n)
+	for i := range items {
+		items[i] = vm.toReply(t.element(i+1), depth)
 	}
 	return data.Array(items...)
 }

@@ -214,3 +214,19 @@ func TestALongStatementIsInterrupted(t *testing.T) {
 		}
 	}
 }
+
+// Growing a long reply step by step would take much of the script's time.
+func TestALongReplyIsAllocatedOnce(t *testing.T) {
+	vm := New()
+	items := make([][]byte, data.MaxLength)
+	list := vm.stringList(items)
+	var r data.Reply
+	allocations := testing.AllocsPerRun(5, func() {
+		vm.begin(MaxSteps)
+		defer vm.end()
+		r = vm.toReply(list, 0)
+	})
+	if allocations != 1 || len(r.Items) != len(items) {
+		t.Errorf("%v allocations for %d items", allocations, len(r.Items))
+	}
+}
