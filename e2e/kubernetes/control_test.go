@@ -144,9 +144,10 @@ func daemonLogs() []byte {
 }
 
 // mountDisks keeps the pods' data in memory. They would otherwise share one disk with all machines'
-// containers, on which a sync can take a second.
+// containers, on which a sync can take a second. The size reserves nothing, but the scheduler counts
+// the pods' requests for ephemeral storage against it.
 func mountDisks() error {
-	const mount = "mount -n --mkdir -t tmpfs -o mode=755 tmpfs "
+	const mount = "mount -n --mkdir -t tmpfs -o mode=755,size=100G tmpfs "
 	lines := []string{mount + state("volumes")}
 	for _, m := range machines {
 		lines = append(lines, mount+state(m.name(), "lib", "kubelet"))
