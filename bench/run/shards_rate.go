@@ -17,7 +17,7 @@ const nodeShare = 0.15
 
 // The load on each shard.
 var (
-	shardPipelines = load.Plan{Conns: 16, Pipeline: 64}
+	shardPipelines = load.Plan{Conns: 8, Pipeline: 64} // under the quota, a longer queue can get -BUSY
 	shardCallers   = load.Plan{Conns: 200}
 )
 
