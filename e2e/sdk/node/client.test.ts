@@ -247,6 +247,26 @@ test("pauses have jitter within their bounds", async (t) => {
   assert.deepEqual(pauses(), [25, 400, 105, 1380, 110]);
 });
 
+test("retries share a refused connection for 100 ms", async (t) => {
+  const { HttpLink } = await internal("http.js");
+  const link = new HttpLink("http://127.0.0.1:1", 0, {});
+  const refused = new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } });
+  const fetches = t.mock.method(globalThis, "fetch", (): Promise<Response> => Promise.reject(refused)).mock;
+  const clock = t.mock.method(performance, "now", () => 0).mock;
+  const send = (began: number, first: boolean) => {
+    clock.mockImplementation(() => began);
+    return link.send({ op: "cancel", hold: "h" }, { began, first, due: 60_000 });
+  };
+  for (const [at, calls] of [[0, 1], [99, 1], [100, 2], [150, 2]] as const) {
+    await assert.rejects(send(at, false), refused);
+    assert.equal(fetches.callCount(), calls);
+  }
+
+  fetches.mockImplementation(async () => Response.json(anything));
+  assert.equal(await send(160, true), true, "a new call always connects");
+  assert.equal(await send(170, false), true, "its answer ends the refusal");
+});
+
 test("a local limit refills, and keys beyond 100,000 share a bucket", () => {
   const local = new LocalLimit(1, 10_000) as unknown as { decide(key: string, cost: number, now: number): Decision };
   for (let i = 0; i < 100_001; i++) assert.ok(local.decide(`key${i}`, 1, 0).allowed);

@@ -8,6 +8,8 @@ import { now } from "./time.js";
 const LEADER_HEADER = "Limitd-Leader";
 const MAX_RESPONSE_BYTES = 1 << 20;
 const CLOSED_CODES = /^(UND_ERR_SOCKET|ECONNRESET|EPIPE)$/;
+/** For this long, retries share a refused connection. A `fetch` for each would fill the event loop in an outage. */
+const REFUSED_MS = 100;
 const SETTLED = { commit: "committed", cancel: "cancelled", abandon: "cancelled", renew: "renewed" };
 
 function baseOf(text: string, index: number): string {
@@ -127,6 +129,7 @@ export class HttpLink implements Link {
   onRefusal?: (error: Error) => void;
   #speaksHttp = false;
   #oldUntil = -Infinity;
+  #refused?: { error: unknown; until: number };
   readonly #settings: LinkSettings;
   readonly #headers: Record<string, string> = { "Content-Type": "application/json" };
   /** When the last check of the login began, the last that found the node alive, and the last that met no login delay. */
@@ -142,6 +145,7 @@ export class HttpLink implements Link {
   }
 
   async send(message: Message, attempt: Try): Promise<Answer> {
+    if (!attempt.first && this.#refused && attempt.began < this.#refused.until) throw this.#refused.error;
     const newId = message.op === "decide" && message.newId && attempt.began >= this.#oldUntil;
     const [[path, request], stop] = [requestOf(message, attempt.waitMs, newId), new AbortController()];
     const abort = () => stop.abort();
@@ -157,6 +161,7 @@ export class HttpLink implements Link {
     try {
       const response = await this.#request(path, request, stop.signal);
       this.#speaksHttp = true;
+      this.#refused = undefined;
       const body = await bodyOf(response);
       const answer = answerOf(message, body, response);
       if (answer === undefined) throw problemOf(body, response, this.name);
@@ -169,7 +174,10 @@ export class HttpLink implements Link {
         return this.send(message, attempt);
       }
       const { code, name } = Object(Object(error).cause);
-      if (code === "ECONNREFUSED") attempt.sent = false;
+      if (code === "ECONNREFUSED") {
+        attempt.sent = false;
+        this.#refused = { error, until: now() + REFUSED_MS };
+      }
       const broken = name === "HTTPParserError" || CLOSED_CODES.test(String(code));
       if (broken && !this.#speaksHttp && (await speaksResp(new URL(this.name), stop.signal))) {
         throw new LimitdError("unexpected_response", `${this.name} is a RESP port; use addrs, or give urls the HTTP port`, { cause: error });
