@@ -22,9 +22,14 @@ const (
 	previousCommit = "2d817c0"
 	previousTag    = "0.5.0"
 
+	// The first release whose image reports its feature level. Its source is in state("reporting").
+	reportingCommit = "8577cc4"
+	reportingTag    = "0.6.0"
+
 	// The release that the guide returns to. Its source is in state("last").
-	lastCommit = "8577cc4"
-	lastTag    = "0.6.0"
+	lastCommit = "8c85381"
+	lastTag    = "0.7.0"
+	lastLevel  = 8
 )
 
 // The tags of this tree's image: the one that the guide installs, and the one that it upgrades to.
@@ -32,7 +37,7 @@ const installedTag, upgradedTag = "0.8.0", "0.8.1"
 
 // sources returns the tree of each earlier image.
 func sources() map[string]string {
-	return map[string]string{released: state("source"), previousTag: state("previous"), lastTag: state("last")}
+	return map[string]string{released: state("source"), previousTag: state("previous"), reportingTag: state("reporting"), lastTag: state("last")}
 }
 
 // buildRelease builds this tree's image and chart as a release does, and the binary that the guides call.
@@ -44,7 +49,7 @@ func buildRelease(ctx context.Context) error {
 // buildStages does the work of each earlier Dockerfile's first stage, whose base image would need a registry.
 func buildStages(ctx context.Context) error {
 	const export = `git -C ../.. archive --prefix="$3"/ "$1" | tar -x -C "$2"`
-	for dir, commit := range map[string]string{"source": released, "previous": previousCommit, "last": lastCommit} {
+	for dir, commit := range map[string]string{"source": released, "previous": previousCommit, "reporting": reportingCommit, "last": lastCommit} {
 		if err := run(ctx, "bash", "-o", "pipefail", "-c", export, "-", commit, state(), dir); err != nil {
 			return fmt.Errorf("a shallow clone needs git fetch --unshallow: %w", err)
 		}
@@ -86,6 +91,7 @@ func buildImages() error {
 		build("pause", tool("debian/usr/bin"), pauseImage),
 		build(released, state(released), repository+":"+released),
 		build(previousTag, state(previousTag), repository+":"+previousTag),
+		build(reportingTag, state(reportingTag), repository+":"+reportingTag),
 		build(lastTag, state(lastTag), repository+":"+lastTag),
 	))
 }
@@ -97,6 +103,7 @@ func importImages() error {
 		ctr+"import --base-name="+repository+" "+state("dist", "limitd_"+installedTag+"_image.tar"),
 		ctr+"import "+state(released+".tar"),
 		ctr+"import "+state(previousTag+".tar"),
+		ctr+"import "+state(reportingTag+".tar"),
 		ctr+"import "+state(lastTag+".tar"),
 		ctr+"tag --force "+repository+":"+installedTag+" "+repository+":"+upgradedTag,
 	)

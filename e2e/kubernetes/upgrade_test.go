@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/fsm"
 )
 
 const (
@@ -114,8 +116,9 @@ func TestUpgrade(t *testing.T) {
 	load.check("repair of an unchecked upgrade", maxGap)
 }
 
-// upgradeAndReturn follows the guide from a release with a feature level, back to it, and forward for good.
-func upgradeAndReturn(t *testing.T, tag, level string) (*namespace, *load) {
+// upgradeAndReturn follows the guide from a release with a feature level, back to it, and forward without
+// the hold. Another return must then be refused exactly if the level has risen.
+func upgradeAndReturn(t *testing.T, tag string, level int) (*namespace, *load) {
 	const (
 		section = "Return to the previous release"
 		status  = "kubectl exec limitd-0 -- limitd cluster status --json"
@@ -123,32 +126,48 @@ func upgradeAndReturn(t *testing.T, tag, level string) (*namespace, *load) {
 	ns := newNamespace(t)
 	ns.sh("helm install limitd " + sources()[tag] + "/" + chart + image + " --set image.tag=" + tag + " --wait")
 	load := ns.startLoad("limitd", nil)
-	adapt := strings.NewReplacer(lastTag, tag, "featureLevel=7", "featureLevel="+level)
+	hold := func(level int) string { return fmt.Sprint("featureLevel=", level) }
+	wantImage := func(tag string) {
+		ns.awaitVoters(3)
+		ns.want(ns.field("pods "+nodes, "..spec.containers[0].image"), `^(\S+:`+tag+` ?){3}$`)
+	}
+	adapt := strings.NewReplacer(lastTag, tag, hold(lastLevel), hold(level))
 	back := adapt.Replace(ns.block(section, "sh", "image.tag="+lastTag))
 
-	ns.sh(adapt.Replace(ns.block(section, "sh", "featureLevel=7")))
-	ns.awaitVoters(3)
+	ns.sh(adapt.Replace(ns.block(section, "sh", hold(lastLevel))))
+	wantImage(installedTag)
 	ns.sh(back)
-	ns.awaitVoters(3)
-	ns.want(ns.field("pods "+nodes, "..spec.containers[0].image"), `^(\S+:`+tag+` ?){3}$`)
+	wantImage(tag)
 	load.check("upgrade and return to the previous release", maxGap)
 
 	ns.follow(section, "featureLevel=0")
-	ns.await(status, `"writes_entry": 8`)
-	ns.refused(back, "at feature level 8, and the image reads at most level "+level)
-	ns.refused(upgrade+" --set featureLevel="+level, "already at feature level 8")
+	wantImage(installedTag)
+	ns.await(status, fmt.Sprint(`"writes_entry": `, fsm.ReadsEntry))
+	if level == fsm.ReadsEntry {
+		ns.sh(back)
+		wantImage(tag)
+		return ns, load
+	}
+	ns.refused(back, fmt.Sprintf("at feature level %d, and the image reads at most level %d", fsm.ReadsEntry, level))
+	ns.refused(upgrade+" --set "+hold(level), fmt.Sprint("already at feature level ", fsm.ReadsEntry))
 	return ns, load
 }
 
 func TestLastRelease(t *testing.T) {
 	t.Parallel()
-	_, load := upgradeAndReturn(t, lastTag, "7")
+	_, load := upgradeAndReturn(t, lastTag, lastLevel)
+	load.check("upgrade and return without the hold", maxGap)
+}
+
+func TestImageThatReportsALowerLevel(t *testing.T) {
+	t.Parallel()
+	_, load := upgradeAndReturn(t, reportingTag, 7)
 	load.check("refused returns", maxGap)
 }
 
 func TestPreviousRelease(t *testing.T) {
 	t.Parallel()
-	ns, load := upgradeAndReturn(t, previousTag, "6")
+	ns, load := upgradeAndReturn(t, previousTag, 6)
 
 	// The old revision's Job cannot know.
 	good := ns.deployedRevision()
