@@ -3,6 +3,7 @@
 //
 //	Folder      Build tag    Tests
 //	smoke       none         a node starts, and keeps its count through a kill
+//	            e2e          it answers at once
 //	manual      none         the manual's links and tables
 //	            e2e          the manual's commands and code
 //	failover    e2e          kills, pauses, restarts and upgrades under load
@@ -33,7 +34,6 @@
 //	           with sdk: the SDKs in outages
 //	bolt       with e2e: the bolt log store
 //	reference  with deploy: envoyproxy/ratelimit with limitd as its Redis
-//	latency    an exceeded latency bound is a failure
 //
 // With -race, the nodes are built with the race detector too, and the main tests of failover and
 // manual run without the tag e2e. With -short, a test makes fewer calls and rounds.

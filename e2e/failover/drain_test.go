@@ -3,6 +3,7 @@
 package failover
 
 import (
+	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -31,6 +32,7 @@ func TestRollingRestartUnderLoad(t *testing.T) {
 		for _, nd := range c.Nodes {
 			before := l.Decisions()
 			framework.Eventually(t, 20*time.Second, "answers before "+nd.ID+" stops", func() bool { return l.Decisions() > before+200 })
+			stopped := time.Now()
 			term, starved := currentTerm(c), countElections(c, nd)
 			leads := c.Leader() == nd
 			nd.Terminate()
@@ -42,9 +44,7 @@ func TestRollingRestartUnderLoad(t *testing.T) {
 			if !leads {
 				most = countElections(c, nd) - starved // on a busy machine one of the others may hear too late from the leader
 			}
-			if now := currentTerm(c); now > term+most {
-				framework.FailUnlessStalled(t, began, "%s (leader: %v) restarted: the term went from %d to %d, and by %d at most it should", nd.ID, leads, term, now, most)
-			}
+			framework.CheckElections(t, fmt.Sprintf("the restart of %s (leader: %v)", nd.ID, leads), currentTerm(c)-term-most, stopped)
 		}
 	}
 	l.Stop()
@@ -118,9 +118,10 @@ func TestLeaderThatStopsKeepsAnswering(t *testing.T) {
 	}
 	for time.Since(began) < 1500*time.Millisecond {
 		for what, r := range map[string]framework.Client{"an open": open, "a new": framework.Dial(t, leader.Addr)} {
+			asked := time.Now()
 			if !all.Call(r, "kept", limit) {
-				framework.FailUnlessStalled(t, began, "%v after SIGTERM %s connection to the leader is not answered: %v", time.Since(began), what, all)
-				t.SkipNow()
+				framework.FailUnlessStalled(t, asked, "%v after SIGTERM %s connection to the leader is not answered: %v", time.Since(began), what, all)
+				return
 			}
 		}
 	}

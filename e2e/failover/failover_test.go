@@ -62,7 +62,7 @@ func TestLostMajorityIsSaidAndNeverLooksLikeALimit(t *testing.T) {
 	for _, survivor := range []string{"leader", "follower"} {
 		t.Run(survivor+" survives", func(t *testing.T) {
 			leader := c.Leader()
-			began, alone := time.Now(), leader
+			alone := leader
 			if survivor == "follower" {
 				alone = c.Others(leader)[0]
 			}
@@ -86,7 +86,7 @@ func TestLostMajorityIsSaidAndNeverLooksLikeALimit(t *testing.T) {
 			if all.Refused["CLUSTERDOWN"] == 0 {
 				t.Errorf("nobody was told CLUSTERDOWN: %v", all)
 			}
-			framework.CheckLatency(t, "the slowest answer", requestTimeout+500*time.Millisecond, all.Slowest, began)
+			framework.CheckSlowest(t, all, requestTimeout+500*time.Millisecond)
 			for _, nd := range c.Others(alone) {
 				c.Start(nd)
 			}
@@ -144,11 +144,12 @@ func TestCallsWithAnIDDoNotNoticeAKilledLeader(t *testing.T) {
 		done.Go(func() {
 			for j := range each {
 				for try := 0; try < 10; try++ {
+					asked := time.Now()
 					err := conn.Do(t.Context(), "RL.TAKE", "k", limit, "ID", fmt.Sprint(i, "-", j)).Err()
 					if err == nil {
 						break
 					}
-					framework.FailUnlessStalled(t, began, "a call with an ID failed: %v", err)
+					framework.FailUnlessStalled(t, asked, "a call with an ID failed: %v", err)
 				}
 				if made.Add(1) == callers*each/2 {
 					leader.Kill()

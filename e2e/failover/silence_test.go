@@ -17,6 +17,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/e2e/framework/netns"
+	"limitd/internal/testutil/timing"
 )
 
 // checkSilentFailover applies a fault while the survivors' clients make calls with an ID, one
@@ -28,7 +29,7 @@ func checkSilentFailover(t *testing.T, survivors []framework.Client, fault func(
 		framework.Eventually(t, 20*time.Second, "the statuses of all nodes", c.HasHeardAll)
 	}
 	var admitted atomic.Int64
-	slowest := make([]time.Duration, len(survivors))
+	calls := make([][]timing.Span, len(survivors))
 	var callers sync.WaitGroup
 	calling, stop := context.WithCancel(t.Context())
 	defer callers.Wait()
@@ -46,7 +47,7 @@ func checkSilentFailover(t *testing.T, survivors []framework.Client, fault func(
 					time.Sleep(framework.Pace)
 				}
 				admitted.Add(1)
-				slowest[i] = max(slowest[i], time.Since(asked))
+				calls[i] = append(calls[i], timing.Since(asked))
 			}
 		})
 	}
@@ -59,8 +60,9 @@ func checkSilentFailover(t *testing.T, survivors []framework.Client, fault func(
 	flows()
 	stop()
 	callers.Wait()
-	t.Logf("slowest call: %v", slices.Max(slowest))
-	framework.CheckLatency(t, "the slowest call", 900*time.Millisecond, slices.Max(slowest), began)
+	all := slices.Concat(calls...)
+	t.Logf("slowest call: %v", timing.Percentile(all, 100))
+	timing.Machine().CheckLatency(t, "calls", timing.Bound{Over: 900 * time.Millisecond}, all...)
 	if used := 100000 - remaining(survivors[0], "k", limit); used != admitted.Load() {
 		t.Errorf("%d calls used %d units", admitted.Load(), used)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/timing"
 )
 
 // The proxies' clients see only a pause in an upgrade, and when the leader dies, hangs or steps down.
@@ -40,10 +41,10 @@ func TestFleet(t *testing.T) {
 	load, stop := startLoad(t, all, *rate)
 	defer stop()
 	phase := func(name string, fault func()) {
-		began := time.Now()
 		fault()
 		time.Sleep(*settle)
-		framework.CheckLatency(t, "the longest pause of "+name, time.Second, load.report(t, name), began)
+		calls := load.report(t, name)
+		timing.Machine().CheckLatency(t, "calls during "+name, timing.Bound{Over: time.Second}, calls...)
 	}
 
 	phase("the start", func() {})

@@ -4,44 +4,45 @@ package fleet
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/timing"
 )
 
 // results collects the outcomes of concurrent calls.
 type results struct {
 	mu     sync.Mutex
-	took   []time.Duration
+	calls  []timing.Span
 	errors []error
 }
 
 func (r *results) add(due time.Time, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.took = append(r.took, time.Since(due))
+	r.calls = append(r.calls, timing.Since(due))
 	if err != nil {
 		r.errors = append(r.errors, err)
 	}
 }
 
-// report logs the calls since the last report and returns the longest. Any error fails the test.
-func (r *results) report(t *testing.T, what string) time.Duration {
+// report logs the calls since the last report and returns them. Any error fails the test.
+func (r *results) report(t *testing.T, what string) []timing.Span {
 	t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.took) == 0 {
+	if len(r.calls) == 0 {
 		t.Fatalf("%s: no call was answered", what)
 	}
 	if n := len(r.errors); n > 0 {
 		t.Errorf("%s: %d errors, beginning with %v", what, n, r.errors[:min(n, 5)])
 	}
-	slices.Sort(r.took)
-	longest := slices.Max(r.took).Round(time.Millisecond)
-	t.Logf("%s: %d calls, median %v, longest %v", what, len(r.took), r.took[len(r.took)/2].Round(time.Microsecond), longest)
-	r.took, r.errors = nil, nil
-	return longest
+	calls := r.calls
+	t.Logf("%s: %d calls, median %v, longest %v", what, len(calls),
+		timing.Percentile(calls, 50).Round(time.Microsecond), timing.Percentile(calls, 100).Round(time.Millisecond))
+	r.calls, r.errors = nil, nil
+	return calls
 }
 
 // startLoad has the clients call in turn, at a fixed rate in all. A call's time counts from when it was

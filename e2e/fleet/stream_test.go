@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/timing"
 )
 
 // A streamer is one client that sends requests until ctx ends. It returns the amount of replies, in its own unit.
@@ -127,9 +128,7 @@ func TestStreamingClients(t *testing.T) {
 			streamBesideALightCaller(t, tc.stream, addrs[tc.to], light)
 
 			for _, nd := range c.Nodes {
-				if now := info(nd, "raft_term"); now != term {
-					framework.FailUnlessStalled(t, began, "the term of %s went from %d to %d", nd.ID, term, now)
-				}
+				framework.CheckElections(t, nd.ID, info(nd, "raft_term")-term, began)
 			}
 			if n := strings.Count(proxy.Out.String(), "node is down"); n > 0 {
 				framework.FailUnlessStalled(t, began, "the proxy took a node for dead %d times", n)
@@ -154,7 +153,6 @@ func streamBesideALightCaller(t *testing.T, stream streamer, addr string, light 
 		})
 	}
 	var calls results
-	began := time.Now()
 	for ctx.Err() == nil {
 		sent := time.Now()
 		calls.add(sent, light.Incr(t.Context(), "light").Err())
@@ -164,6 +162,6 @@ func streamBesideALightCaller(t *testing.T, stream streamer, addr string, light 
 	if total.Load() == 0 {
 		t.Error("the streaming clients got no reply")
 	}
-	longest := calls.report(t, fmt.Sprintf("beside a stream of %d", total.Load()))
-	framework.CheckLatency(t, "the light caller's longest wait", 300*time.Millisecond, longest, began)
+	all := calls.report(t, fmt.Sprintf("beside a stream of %d", total.Load()))
+	timing.Machine().CheckLatency(t, "the light caller's calls", timing.Bound{Over: 300 * time.Millisecond}, all...)
 }

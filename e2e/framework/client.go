@@ -54,8 +54,8 @@ func (c Client) Throttle(key string, burst, count, period, quantity int64) (Thro
 func (c Client) MustThrottle(key string, burst, count, period, quantity int64) ThrottleReply {
 	c.T.Helper()
 	var r ThrottleReply
-	began := time.Now()
 	Eventually(c.T, 20*time.Second, "an answer to CL.THROTTLE", func() bool {
+		began := time.Now()
 		var err error
 		r, err = c.Throttle(key, burst, count, period, quantity)
 		if ErrorCode(err) == "INDOUBT" {

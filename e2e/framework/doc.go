@@ -15,8 +15,8 @@
 // repository's root at ../.. from the working directory.
 //
 // A stall is a period in which the machine delays timers or disk writes. Main watches for stalls.
-// They extend the deadline of [Poll], and can make a failed check inconclusive; see
-// [FailUnlessStalled] and [CheckLatency].
+// They extend the deadline of [Poll], and can make a test run again, but make no check pass;
+// see [limitd/internal/testutil/timing].
 //
 // Only code that several suites use belongs here.
 package framework

@@ -2,124 +2,81 @@ package framework
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
-	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/timing"
 )
 
-// machine records stalls: it writes and syncs a little all the time, on the disk of the
-// tests, with a timer between two writes. A check that fails during a stall says nothing
-// about limitd, and is reported as inconclusive.
-var machine lateness
-
-type lateness struct {
-	mu   sync.Mutex
-	late []late
-	from time.Time // of the newest write
-}
-
-// late is one time that the machine was, at its end.
-type late struct {
-	at time.Time
-	by time.Duration
-}
-
-const (
-	lateEach   = 50 * time.Millisecond // between two writes
-	lateLeast  = 20 * time.Millisecond // what is not worth a note
-	lateChain  = 4                     // a call waits for a client, two nodes and a disk, one after the other
-	lateTooFar = time.Second           // of a chain: a heartbeat timeout, and a call's
-)
-
-// watch writes to a file in dir until stop is closed.
-func (m *lateness) watch(dir string, stop <-chan struct{}) error {
-	f, err := os.Create(filepath.Join(dir, "lateness"))
-	if err != nil {
-		return err
-	}
-	go func() {
-		defer f.Close()
-		for {
-			began := time.Now()
-			m.mu.Lock()
-			m.from = began
-			m.mu.Unlock()
-			select {
-			case <-stop:
-				return
-			case <-time.After(lateEach):
-			}
-			f.WriteAt([]byte("late?"), 0) // of one that fails, only the time matters
-			f.Sync()
-			m.note(began)
-		}
-	}()
-	return nil
-}
-
-func (m *lateness) note(began time.Time) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if by := time.Since(began) - lateEach; by > lateLeast {
-		m.late = append(m.late, late{time.Now(), by})
-	}
-}
-
-// since is how much longer than on a machine that has time a call may have taken
-// since then.
-func (m *lateness) since(began time.Time) time.Duration {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	worst := max(0, time.Since(m.from)-lateEach-lateLeast) // of the write that is under way
-	for _, l := range m.late {
-		if l.at.After(began) {
-			worst = max(worst, l.by)
-		}
-	}
-	return lateChain * worst
-}
-
-// FailUnlessStalled fails the test, unless the machine has stalled since began, which makes the check
-// inconclusive. A stall deposes healthy leaders and makes calls time out. The scenarios of
-// internal/server and the tests of cluster assert the same properties in virtual time.
+// FailUnlessStalled fails the test for one request or step, which lasted from began until now. If the
+// machine stalled meanwhile, the test is inconclusive instead, and must pass when it runs again.
 func FailUnlessStalled(t testing.TB, began time.Time, format string, args ...any) {
 	t.Helper()
-	problem := fmt.Sprintf(format, args...)
-	if late := machine.since(began); late >= lateTooFar {
-		testenv.Inconclusive(t, "%s; the machine stalled for %v", problem, late/lateChain)
-		return
-	}
-	t.Error(problem)
+	timing.Machine().CheckFailures(t, fmt.Sprintf(format, args...), timing.Since(began))
 }
 
-// boundsLatency is set by the build tag latency, for runs on an otherwise idle machine.
-var boundsLatency bool
-
-// CheckLatency checks a latency bound. It fails only with the build tag latency, and only if the
-// machine's stalls cannot explain the excess. Any other excess is inconclusive.
+// CheckLatency checks the time that one request or step took from began.
 func CheckLatency(t testing.TB, what string, bound, took time.Duration, began time.Time) {
 	t.Helper()
-	if took <= bound {
-		return
-	}
-	late := machine.since(began)
-	problem := fmt.Sprintf("%s: %v, want %v at most; stalls explain up to %v", what, took, bound, late)
-	if boundsLatency && took > bound+late {
-		t.Error(problem)
-		return
-	}
-	testenv.Inconclusive(t, "%s", problem)
+	timing.Machine().CheckLatency(t, what, timing.Bound{Over: bound}, timing.Span{Began: began, Took: took})
 }
 
-// CheckNoneInDoubt checks that no call was answered with INDOUBT, unless the machine has stalled since
-// began.
-func CheckNoneInDoubt(t testing.TB, what string, all Tally, began time.Time) {
+// CheckElections checks that there were no unexpected elections since began. It takes their number.
+func CheckElections(t testing.TB, what string, unexpected int64, began time.Time) {
 	t.Helper()
-	if all.InDoubt > 0 {
-		FailUnlessStalled(t, began, "%s: %d calls are in doubt: %v", what, all.InDoubt, all)
+	timing.Machine().CheckElections(t, what, timing.Since(began), unexpected)
+}
+
+// CheckNoneInDoubt checks that no call was answered with INDOUBT. The last argument is unused, because
+// the tally has the time of each call.
+func CheckNoneInDoubt(t testing.TB, what string, all Tally, _ time.Time) {
+	t.Helper()
+	checkNone(t, fmt.Sprintf("%s: calls are in doubt: %v", what, all), all.InDoubt, all.inDoubt)
+}
+
+// CheckNoneRefused checks that no call was refused.
+func CheckNoneRefused(t testing.TB, what string, all Tally) {
+	t.Helper()
+	var refused int64
+	for _, n := range all.Refused {
+		refused += n
 	}
+	checkNone(t, fmt.Sprintf("%s: calls were refused: %v", what, all), refused, all.refused)
+}
+
+// checkNone checks that no call has failed. No stall excuses a call whose time is not known.
+func checkNone(t testing.TB, problem string, failed int64, known []timing.Span) {
+	t.Helper()
+	if failed > int64(len(known)) {
+		t.Errorf("%s", problem)
+		return
+	}
+	timing.Machine().CheckFailures(t, problem, known...)
+}
+
+// CheckSlowest checks that no call took longer than bound.
+func CheckSlowest(t testing.TB, all Tally, bound time.Duration) {
+	t.Helper()
+	checkLongest(t, "slow calls", bound, all.Slowest, all.slow)
+}
+
+// CheckGaps checks that no time without an admission was longer than bound. Call it after [Traffic.Check].
+func (tr *Traffic) CheckGaps(bound time.Duration) {
+	tr.t.Helper()
+	checkLongest(tr.t, "times without an admission", bound, tr.LongestGap, tr.gaps)
+}
+
+// notable is the length above which a call or a gap is kept, to compare it with the machine's stalls.
+const notable = 100 * time.Millisecond
+
+func checkLongest(t testing.TB, what string, bound, longest time.Duration, kept []timing.Span) {
+	t.Helper()
+	if longest <= bound {
+		return
+	}
+	if longest > timing.Percentile(kept, 100) {
+		t.Errorf("%s: the longest took %v, want at most %v", what, longest, bound)
+		return
+	}
+	timing.Machine().CheckLatency(t, what, timing.Bound{Over: bound}, kept...)
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9/logging"
+
+	"limitd/internal/testutil/timing"
 )
 
 // [Main] sets these before the tests run.
@@ -47,11 +49,11 @@ func run(m Runner) (code int, err error) {
 	if err := prepare(dir); err != nil {
 		return 0, err
 	}
-	stop := make(chan struct{})
-	defer close(stop)
-	if err := machine.watch(dir, stop); err != nil {
+	stop, err := timing.Watch(dir)
+	if err != nil {
 		return 0, err
 	}
+	defer stop()
 	code = m.Run()
 	if printRaces(dir) > 0 {
 		return 1, nil

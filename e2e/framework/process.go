@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/timing"
 )
 
 // Process is a child process and its output.
@@ -141,7 +143,7 @@ func Eventually(t testing.TB, d time.Duration, what string, ok func() bool) {
 func Poll(d time.Duration, ok func() bool) bool {
 	began := time.Now()
 	for !ok() {
-		if time.Since(began) > d+5*machine.since(began) {
+		if waited := timing.Since(began); waited.Took > d+20*timing.Machine().Longest(waited) {
 			return false
 		}
 		time.Sleep(20 * time.Millisecond)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/timing"
 )
 
 // Tally counts calls by outcome.
@@ -17,7 +19,12 @@ type Tally struct {
 	Broken          int64            // the connection broke after the call was sent, so the outcome is unknown
 	Unexpected      []string         // all other errors
 	Slowest         time.Duration
+
+	slow, inDoubt, refused []timing.Span // the times of those calls
 }
+
+// maxRefused bounds the times of refusals in a tally. A load without a quorum gets very many.
+const maxRefused = 1000
 
 // Add adds the counts of b.
 func (a *Tally) Add(b Tally) {
@@ -27,6 +34,11 @@ func (a *Tally) Add(b Tally) {
 	a.Broken += b.Broken
 	a.Unexpected = append(a.Unexpected, b.Unexpected...)
 	a.Slowest = max(a.Slowest, b.Slowest)
+	a.slow = append(a.slow, b.slow...)
+	a.inDoubt = append(a.inDoubt, b.inDoubt...)
+	if len(a.refused) < maxRefused {
+		a.refused = append(a.refused, b.refused...)
+	}
 	for code, n := range b.Refused {
 		a.AddRefused(code, n)
 	}
@@ -51,7 +63,11 @@ func (a Tally) String() string {
 func (a *Tally) Call(c Client, key string, limit int64) (answered bool) {
 	began := time.Now()
 	r, err := c.Throttle(key, limit-1, 1, 3600, 1) // one unit per hour: nothing comes back during a test
-	a.Slowest = max(a.Slowest, time.Since(began))
+	call := timing.Since(began)
+	a.Slowest = max(a.Slowest, call.Took)
+	if call.Took > notable {
+		a.slow = append(a.slow, call)
+	}
 	switch {
 	case err == nil && r[0] == 0:
 		a.Allowed++
@@ -59,8 +75,10 @@ func (a *Tally) Call(c Client, key string, limit int64) (answered bool) {
 		a.Denied++
 	case ErrorCode(err) == "INDOUBT":
 		a.InDoubt++
+		a.inDoubt = append(a.inDoubt, call)
 	case NotCharged(err):
 		a.AddRefused(ErrorCode(err), 1)
+		a.refused = append(a.refused, call)
 	case NeverConnected(err):
 		a.AddRefused("no connection", 1)
 	case ErrorCode(err) == "":

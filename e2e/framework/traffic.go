@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/timing"
 )
 
 // Traffic is a set of clients that call several keys through several nodes, with a [Tally] for each
@@ -21,6 +23,7 @@ type Traffic struct {
 	all        Tally
 	admitted   time.Time     // the newest admission
 	LongestGap time.Duration // the longest time without an admission; read it after Check
+	gaps       []timing.Span // the notable times without one
 }
 
 // Pace is a client's pause between calls. It leaves the nodes time for the work that is being tested.
@@ -89,9 +92,17 @@ func (tr *Traffic) Record(key string, limit int64, one Tally) {
 	tr.tallies[key].Add(one)
 	tr.all.Add(one)
 	if one.Allowed > 0 {
-		now := time.Now()
-		tr.LongestGap = max(tr.LongestGap, now.Sub(tr.admitted))
-		tr.admitted = now
+		tr.endGap()
+	}
+}
+
+// endGap ends a time without an admission.
+func (tr *Traffic) endGap() {
+	gap := timing.Since(tr.admitted)
+	tr.admitted = gap.Began.Add(gap.Took)
+	tr.LongestGap = max(tr.LongestGap, gap.Took)
+	if gap.Took > notable {
+		tr.gaps = append(tr.gaps, gap)
 	}
 }
 
@@ -117,7 +128,7 @@ func (tr *Traffic) Check(asked *Node) {
 	tr.t.Helper()
 	tr.Stop()
 	all := tr.Sum()
-	tr.LongestGap = max(tr.LongestGap, time.Since(tr.admitted))
+	tr.endGap()
 	tr.t.Logf("%d keys: %v; longest time without an admission %v", len(tr.tallies), all, tr.LongestGap.Round(time.Millisecond))
 	if len(all.Unexpected) > 0 {
 		tr.t.Errorf("calls were answered otherwise: %q", all.Unexpected[:min(len(all.Unexpected), 5)])

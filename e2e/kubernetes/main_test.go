@@ -65,10 +65,9 @@ func missingPrerequisite() func(*testing.T) {
 	if os.Geteuid() != 0 {
 		return func(t *testing.T) { testenv.Missing(t, "needs root") }
 	}
-	// Nothing can be installed to fix the kernel, so this is a skip even with LIMITD_TEST_REQUIRE_ALL.
 	if err := checkKernel(); err != nil {
 		reason := strings.Join(strings.Fields(err.Error()), " ") // the run's summary shows one line
-		return func(t *testing.T) { t.Skipf("NOT TESTED: this kernel cannot run the nodes: %s", reason) }
+		return func(t *testing.T) { testenv.Missing(t, "this kernel cannot run the nodes: %s", reason) }
 	}
 	for _, program := range []string{"micromamba", "apt-get", "ip", "git", "make", "buildah"} {
 		if _, err := exec.LookPath(program); err != nil {

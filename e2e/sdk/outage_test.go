@@ -23,6 +23,7 @@ import (
 	"limitd/e2e/framework/sdktest"
 	"limitd/internal/base/farlink"
 	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/timing"
 )
 
 // buildDrivers returns the command of each SDK's driver.
@@ -191,7 +192,7 @@ func (o outage) play(t *testing.T, drivers map[string][]string) {
 }
 
 func (o outage) judge(t *testing.T, a *application, began, ended, returned time.Time) {
-	var waits []time.Duration
+	var waits []timing.Span
 	var unlimitedFor time.Duration
 	var failed int
 	known := began.Add(4 * time.Second)
@@ -200,7 +201,7 @@ func (o outage) judge(t *testing.T, a *application, began, ended, returned time.
 	}
 	for _, v := range a.visits {
 		if v.began.After(known) && v.began.Before(ended) {
-			waits = append(waits, v.took)
+			waits = append(waits, timing.Span{Began: v.began, Took: v.took})
 		}
 		if !v.limited {
 			unlimitedFor = max(0, v.began.Sub(returned))
@@ -209,13 +210,10 @@ func (o outage) judge(t *testing.T, a *application, began, ended, returned time.
 			failed++
 		}
 	}
-	slices.Sort(waits)
-	outliers := int(3 * ended.Sub(known).Seconds()) // in Node, two calls a second are the probes
-	wait := waits[max(0, len(waits)-1-outliers)]
-	t.Logf("%-14s waits %4d ms, limits again after %4d ms, %d failed", a.name, wait.Milliseconds(), unlimitedFor.Milliseconds(), failed)
-	if wait > 100*time.Millisecond || unlimitedFor > 2*time.Second {
-		framework.FailUnlessStalled(t, began, "%s: want at most 100 ms and 2 s", a.name)
-	}
+	probes := int(3 * ended.Sub(known).Seconds()) // in Node, two calls a second are the probes
+	t.Logf("%-14s waits %v in the median, limits again after %v, %d failed", a.name, timing.Percentile(waits, 50), unlimitedFor, failed)
+	timing.Machine().CheckLatency(t, a.name, timing.Bound{Percent: min(50, 100*probes/max(1, len(waits))), Over: 100 * time.Millisecond}, waits...)
+	framework.CheckLatency(t, a.name+" limits again", 2*time.Second, unlimitedFor, returned)
 	mayFail := a.fallback == "" && o.nodes > 1
 	if failed > 0 && !mayFail {
 		t.Errorf("%s: %d requests failed", a.name, failed)

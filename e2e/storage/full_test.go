@@ -24,7 +24,7 @@ func TestFullDiskOfAFollowerStopsItAlone(t *testing.T) {
 	c, disks := newClusterOnDisks(t, 3, withBolt+floorSetting) // a wal has room ahead, and goes on
 	c.StartAll()
 	leader := c.Leader()
-	term := leader.Client.InfoFields()["raft_term"]
+	term := termOf(t, leader)
 	full := c.Others(leader)[0]
 	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Others(full)...)
 	disks[full].fill(belowFloor)
@@ -44,11 +44,9 @@ func TestFullDiskOfAFollowerStopsItAlone(t *testing.T) {
 	tr.AwaitAdmissions("with it again")
 	tr.Check(full)
 	c.AwaitSameHash(c.Nodes...)
-	if now := c.Leader(); now != leader || now.Client.InfoFields()["raft_term"] != term {
-		framework.FailUnlessStalled(t, tr.Began, "one full follower was noticed: led by %s in term %s before, by %s in term %s after", leader.ID, term, now.ID, now.Client.InfoFields()["raft_term"])
-	}
+	framework.CheckElections(t, "with one full follower", termOf(t, c.Leader())-term, tr.Began)
 	decided(t, "with one full follower", tr.Sum(), tr.Began)
-	framework.CheckLatency(t, "the longest time without an admission", time.Second, tr.LongestGap, tr.Began)
+	tr.CheckGaps(time.Second)
 }
 
 // TestLeaderWithALowDiskHandsOver to a node that has room: charges go on, and no node

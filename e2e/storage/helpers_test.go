@@ -26,9 +26,11 @@ func pickVictims(c *framework.Cluster) map[string]func() *framework.Node {
 func decided(t testing.TB, what string, all framework.Tally, began time.Time) {
 	t.Helper()
 	framework.CheckNoneInDoubt(t, what, all, began)
-	if len(all.Refused) > 0 {
-		framework.FailUnlessStalled(t, began, "%s: calls were refused: %v", what, all)
-	}
+	framework.CheckNoneRefused(t, what, all)
+}
+
+func termOf(t testing.TB, nd *framework.Node) int64 {
+	return framework.InfoInt(t, nd.Client.InfoFields(), "raft_term")
 }
 
 func powerCuts(t *testing.T, settings string) {
@@ -90,7 +92,7 @@ const (
 // soonReplaced checks that clients were not without a leader for long.
 func soonReplaced(t testing.TB, tr *framework.Traffic) {
 	t.Helper()
-	framework.CheckLatency(t, "the longest time without an admission", replaced, tr.LongestGap, tr.Began)
+	tr.CheckGaps(replaced)
 }
 
 // unhindered checks that clients were never held up.
@@ -98,7 +100,7 @@ func unhindered(t testing.TB, tr *framework.Traffic) {
 	t.Helper()
 	all := tr.Sum()
 	t.Logf("a follower's disk stalls: longest time without an admission %v, slowest call %v", tr.LongestGap, all.Slowest)
-	framework.CheckLatency(t, "the longest time without an admission", time.Second, tr.LongestGap, tr.Began)
-	framework.CheckLatency(t, "the slowest call", time.Second, all.Slowest, tr.Began)
+	tr.CheckGaps(time.Second)
+	framework.CheckSlowest(t, all, time.Second)
 	decided(t, "with a follower whose disk stalls", all, tr.Began)
 }

@@ -4,7 +4,6 @@ package storage
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -21,8 +20,6 @@ func TestLeaderWhoseDiskStallsForSecondsIsReplaced(t *testing.T) {
 	}
 	c, disks := newClusterOnDisks(t, 3, "")
 	c.StartAll()
-	var gaps []time.Duration
-	began := time.Now()
 	for round := range rounds {
 		stalled := c.Leader()
 		others := c.Others(stalled)
@@ -39,15 +36,9 @@ func TestLeaderWhoseDiskStallsForSecondsIsReplaced(t *testing.T) {
 		beside.Check(others[0])
 		tr.Check(stalled)
 		c.AwaitSameHash(c.Nodes...)
-		gaps = append(gaps, tr.LongestGap)
-		if beside.LongestGap >= stall {
-			framework.FailUnlessStalled(t, beside.Began, "the clients of %s were served by nobody while its disk stalled", stalled.ID)
-		}
+		soonReplaced(t, tr)
+		beside.CheckGaps(stall)
 	}
-	slices.Sort(gaps)
-	median := gaps[len(gaps)/2]
-	t.Logf("the leader's disk stalls for %v: longest time without an admission: median %v of %v", stall, median, gaps)
-	framework.CheckLatency(t, "the median", replaced, median, began)
 }
 
 // TestFollowerWhoseDiskStallsForSecondsHoldsNobodyUp: neither the others' clients
@@ -57,7 +48,7 @@ func TestFollowerWhoseDiskStallsForSecondsHoldsNobodyUp(t *testing.T) {
 	c, disks := newClusterOnDisks(t, 3, "")
 	c.StartAll()
 	leader := c.Leader()
-	stalled := c.Others(leader)[0]
+	stalled, term := c.Others(leader)[0], termOf(t, leader)
 	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
 	over := time.After(stall)
 	thaw := disks[stalled].freeze()
@@ -68,7 +59,5 @@ func TestFollowerWhoseDiskStallsForSecondsHoldsNobodyUp(t *testing.T) {
 	unhindered(t, tr)
 	c.AwaitFollower(stalled)
 	c.AwaitSameHash(c.Nodes...)
-	if c.Leader() != leader {
-		framework.FailUnlessStalled(t, tr.Began, "%s leads now, and not %s: a follower's disk is no reason", c.Leader().ID, leader.ID)
-	}
+	framework.CheckElections(t, "with a follower whose disk stalls", termOf(t, c.Leader())-term, tr.Began)
 }

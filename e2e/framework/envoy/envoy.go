@@ -40,7 +40,7 @@ func InOwnNetwork(t *testing.T, test func(t *testing.T)) {
 	cmd.Env = append(os.Environ(), framework.IsolatedEnv+"="+framework.Binary)
 	out, err := cmd.CombinedOutput()
 	t.Logf("in its own network:\n%s", out)
-	if strings.Contains(string(out), "\n--- SKIP: "+t.Name()+" ") {
+	if err == nil && strings.Contains(string(out), "--- SKIP: "+t.Name()) {
 		t.Skip("NOT TESTED: see above")
 	}
 	if err != nil || !strings.Contains(string(out), "\n--- PASS: "+t.Name()+" ") {

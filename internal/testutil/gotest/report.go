@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,21 +19,38 @@ type event struct {
 	Action, Package, Test, Output string
 }
 
+// testID names a test or a subtest.
+type testID struct{ pkg, name string }
+
+func (id testID) String() string { return id.pkg + " " + id.name }
+
+// only returns the arguments of go test that run this test alone, with the flags in args.
+func (id testID) only(args []string) []string {
+	flags := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return strings.HasPrefix(arg, "./") || arg == id.pkg })
+	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(id.name), "/", "$/^") + "$"
+	return slices.Concat([]string{id.pkg}, flags, []string{"-count=1", "-run", pattern})
+}
+
 // results collects the events of one run.
 type results struct {
 	w              io.Writer
+	args           []string                       // of go test
 	running        map[string]map[string][]string // the output of unfinished tests, by package and name
+	ended          map[testID]bool
+	doubts         map[testID]string // a test's last inconclusive check
 	passed, failed int
 	skipped        []string
-	inconclusive   []string
-	args           []string // of go test
-	reruns         []string // a command for each failed top-level test
+	inconclusive   []testID // the tests with doubts that did not fail
+	commands       []string // one that repeats each failed top-level test
 }
 
-// report prints each package's result and the output of failed tests, then the skipped tests,
-// the inconclusive checks, the commands that repeat the failures, and the totals.
-func report(w io.Writer, events io.Reader, args []string) error {
-	r := &results{w: w, args: args, running: map[string]map[string][]string{}}
+func newResults(w io.Writer, args []string) *results {
+	return &results{w: w, args: args, running: map[string]map[string][]string{}, ended: map[testID]bool{}, doubts: map[testID]string{}}
+}
+
+// report prints each package's result and the output of failed tests, or of all tests with -v. It ends
+// with the skipped tests, the commands that repeat the failures, and the totals.
+func (r *results) report(events io.Reader) error {
 	for decoder := json.NewDecoder(events); ; {
 		var e event
 		err := decoder.Decode(&e)
@@ -48,11 +66,11 @@ func report(w io.Writer, events io.Reader, args []string) error {
 			r.testEvent(e)
 		}
 	}
-	for _, line := range slices.Concat(r.skipped, r.inconclusive, r.reruns) {
-		fmt.Fprintln(w, line)
+	for _, line := range slices.Concat(r.skipped, r.commands) {
+		fmt.Fprintln(r.w, line)
 	}
-	fmt.Fprintf(w, "%d tests passed, %d failed, %d skipped; %d checks were inconclusive\n", r.passed, r.failed, len(r.skipped), len(r.inconclusive))
-	if r.passed+r.failed+len(r.skipped) == 0 {
+	fmt.Fprintf(r.w, "%d tests passed, %d failed, %d skipped, %d inconclusive\n", r.passed, r.failed, len(r.skipped), len(r.inconclusive))
+	if len(r.ended) == 0 {
 		return errors.New("no test ran")
 	}
 	return nil
@@ -73,51 +91,62 @@ func (r *results) testEvent(e event) {
 	if r.running[e.Package] == nil {
 		r.running[e.Package] = map[string][]string{}
 	}
-	tests, name := r.running[e.Package], e.Package+" "+e.Test
+	tests, id := r.running[e.Package], testID{e.Package, e.Test}
 	switch e.Action {
 	case "output":
 		if !strings.HasPrefix(e.Output, "=== ") {
 			tests[e.Test] = append(tests[e.Test], e.Output)
 		}
 		if _, problem, found := strings.Cut(e.Output, testenv.InconclusiveMark); found {
-			r.inconclusive = append(r.inconclusive, testenv.InconclusiveMark+name+": "+strings.TrimSpace(problem))
+			r.doubts[id] = strings.TrimSpace(problem)
 		}
-		return
-	case "pass":
-		r.passed++
-	case "fail":
-		r.failed++
-		fmt.Fprint(r.w, strings.Join(resultFirst(tests[e.Test]), ""))
-		if !strings.Contains(e.Test, "/") {
-			r.reruns = append(r.reruns, "FAILED: "+r.rerun(e))
-		}
-	case "skip":
-		r.skipped = append(r.skipped, "SKIPPED: "+name+": "+skipReason(tests[e.Test]))
-	default:
-		return
+	case "pass", "fail", "skip":
+		r.end(id, e.Action, tests[e.Test])
+		delete(tests, e.Test)
 	}
-	delete(tests, e.Test)
 }
 
-// resultFirst moves the line that names a failed test above its messages, where go test has it.
+func (r *results) end(id testID, action string, output []string) {
+	r.ended[id] = true
+	if action == "fail" || slices.Contains(r.args, "-v") {
+		fmt.Fprint(r.w, strings.Join(resultFirst(output), ""))
+	}
+	_, doubted := r.doubts[id]
+	switch {
+	case action == "fail":
+		r.failed++
+		if !strings.Contains(id.name, "/") {
+			r.commands = append(r.commands, "FAILED: "+r.command(id))
+		}
+	case doubted:
+		r.inconclusive = append(r.inconclusive, id)
+	case action == "skip":
+		r.skipped = append(r.skipped, fmt.Sprintf("SKIPPED: %v: %s", id, skipReason(output)))
+	default:
+		r.passed++
+	}
+}
+
+// resultFirst moves the line that names a test above its messages, where go test has it.
 func resultFirst(output []string) []string {
-	i := slices.IndexFunc(output, func(line string) bool { return strings.HasPrefix(line, "--- FAIL") })
+	i := slices.IndexFunc(output, func(line string) bool { return strings.HasPrefix(line, "--- ") })
 	if i < 0 {
 		return output
 	}
 	return slices.Concat(output[i:i+1], output[:i], output[i+1:])
 }
 
-// rerun returns the command that runs one test with the flags and the seed of this run.
-func (r *results) rerun(e event) string {
-	words := []string{"go test", e.Package, "-run '^" + e.Test + "$'"}
+// command returns the shell command that runs one test with the flags and the seed of this run.
+func (r *results) command(id testID) string {
+	words := []string{"go test"}
 	if seed := os.Getenv("RAPID_SEED"); seed != "" {
 		words = slices.Insert(words, 0, "RAPID_SEED="+seed)
 	}
-	for _, arg := range r.args {
-		if !strings.HasPrefix(arg, "./") {
-			words = append(words, arg)
+	for _, arg := range id.only(r.args) {
+		if strings.ContainsAny(arg, "^$|") {
+			arg = "'" + arg + "'"
 		}
+		words = append(words, arg)
 	}
 	return strings.Join(words, " ")
 }

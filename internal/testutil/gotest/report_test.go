@@ -28,19 +28,18 @@ func TestReportShowsAllThatDidNotPass(t *testing.T) {
 FAIL	p
 panic: test timed out
 SKIPPED: p TestRoot: a_test.go:3: needs root
-INCONCLUSIVE: p TestStall: too slow
-FAILED: RAPID_SEED=7 go test p -run '^TestWrong$' -tags slow
-2 tests passed, 1 failed, 1 skipped; 1 checks were inconclusive
+FAILED: RAPID_SEED=7 go test p -tags slow -count=1 -run '^TestWrong$'
+1 tests passed, 1 failed, 1 skipped, 1 inconclusive
 `
 	t.Setenv("RAPID_SEED", "7")
 	var got strings.Builder
-	if err := report(&got, strings.NewReader(events), []string{"-tags", "slow", "./..."}); err != nil || got.String() != want {
+	if err := newResults(&got, []string{"-tags", "slow", "./..."}).report(strings.NewReader(events)); err != nil || got.String() != want {
 		t.Errorf("got %q, %v", got.String(), err)
 	}
 }
 
 func TestARunWithoutTestsFails(t *testing.T) {
-	if err := report(&strings.Builder{}, strings.NewReader(`{"Action":"skip","Package":"p"}`), nil); err == nil {
+	if err := newResults(&strings.Builder{}, nil).report(strings.NewReader(`{"Action":"skip","Package":"p"}`)); err == nil {
 		t.Error("it passed")
 	}
 }

@@ -35,13 +35,3 @@ func Program(t testing.TB, name string) string {
 	}
 	return path
 }
-
-// InconclusiveMark starts the log lines that internal/testutil/gotest lists at the end of a run.
-const InconclusiveMark = "INCONCLUSIVE: "
-
-// Inconclusive reports a check that neither passed nor failed, such as a timeout on a machine
-// that stalled. The test goes on.
-func Inconclusive(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Log(InconclusiveMark + fmt.Sprintf(format, args...))
-}

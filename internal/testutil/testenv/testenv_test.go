@@ -23,3 +23,13 @@ func TestMissingProgramSkipsUnlessRequired(t *testing.T) {
 		}
 	}
 }
+
+func TestInconclusiveFailsWithoutReruns(t *testing.T) {
+	got := Verdict(t, func(t testing.TB) {
+		t.Setenv(RerunsEnv, "")
+		Inconclusive(t, "late")
+	})
+	if got != "failed" {
+		t.Errorf("the verdict is %q", got)
+	}
+}

@@ -1,5 +1,0 @@
-//go:build latency
-
-package framework
-
-func init() { boundsLatency = true }
