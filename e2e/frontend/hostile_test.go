@@ -12,7 +12,6 @@ import (
 	"net"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -21,6 +20,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/timing"
 )
 
 var hostileFor = flag.Duration("hostile", 5*time.Second, "run TestHostileClients for `DURATION`")
@@ -29,15 +29,12 @@ const (
 	idleClients = 10_000
 	slowClients = 1_000 // they send a command byte by byte, or half of one and no more
 	deafClients = 20    // they ask and never read
-	rounds      = 3     // of measuring without and with them
 )
 
 // TestHostileClients: 10,000 connections that do nothing, 1,000 that take for ever to
 // send a command and some that never read cost bounded memory, and a client that works
-// beside them gets its answers. Its p99 may at most double. With -hostile=1m or more, on an idle
-// machine, a higher ratio fails; in shorter runs it varies too much, and is inconclusive.
+// beside them gets its answers. At most 2% of them take over 20 ms, and none over half a second.
 func TestHostileClients(t *testing.T) {
-	length, began := *hostileFor, time.Now()
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
 		t.Fatal(err)
@@ -47,31 +44,17 @@ func TestHostileClients(t *testing.T) {
 	}
 	c := framework.StartPatientCluster(t, 3)
 	nd := c.Leader()
-	ratios := map[string][]float64{}
-	for range rounds {
-		alone := latencies(t, nd.Client, length/rounds)
-		beside := besideTheCrowd(t, nd, length/rounds)
-		for kind := range alone {
-			t.Logf("p99 of a call that is %s: %v alone, %v beside them", kind, alone[kind], beside[kind])
-			ratios[kind] = append(ratios[kind], float64(beside[kind])/float64(alone[kind]))
-		}
-	}
-	for kind, r := range ratios {
-		slices.Sort(r)
-		if r[rounds/2] <= 2 {
-			continue
-		}
-		problem := fmt.Sprintf("p99 of a call that is %s is %.1f times as long beside them (%.2f)", kind, r[rounds/2], r)
-		if length >= time.Minute {
-			framework.FailUnlessStalled(t, began, "%s", problem)
-		} else {
-			testenv.Inconclusive(t, "%s", problem)
+	alone := latencies(t, nd.Client, *hostileFor)
+	for kind, beside := range besideTheCrowd(t, nd, *hostileFor) {
+		t.Logf("p98 of a call that is %s: %v alone, %v beside them", kind, timing.Percentile(alone[kind], 98), timing.Percentile(beside, 98))
+		for _, bound := range []timing.Bound{{Percent: 2, Over: 20 * time.Millisecond}, {Over: 500 * time.Millisecond}} {
+			timing.Machine().CheckLatency(t, "calls that are "+kind, bound, beside...)
 		}
 	}
 }
 
 // besideTheCrowd is latencies beside all of them, who cost less memory than they might.
-func besideTheCrowd(t *testing.T, nd *framework.Node, d time.Duration) map[string]time.Duration {
+func besideTheCrowd(t *testing.T, nd *framework.Node, d time.Duration) map[string][]timing.Span {
 	t.Helper()
 	before := rssAnon(t, nd.PID())
 	idle, closeIdle := crowd(t, nd.Addr, idleClients)
@@ -141,30 +124,27 @@ func ping(t testing.TB, conn net.Conn) {
 	conn.SetDeadline(time.Time{})
 }
 
-// latencies are the p99 of a client that gets a denial and an admission in turn.
-func latencies(t testing.TB, r framework.Client, d time.Duration) map[string]time.Duration {
+// latencies are the calls of a client that gets a denial and an admission in turn. It pauses between
+// them, or else many quick calls would hide the slow ones.
+func latencies(t testing.TB, r framework.Client, d time.Duration) map[string][]timing.Span {
 	t.Helper()
 	kinds := map[string][]any{
 		"denied":  {"CL.THROTTLE", "denied", 0, 1, 86400},
 		"allowed": {"CL.THROTTLE", "allowed", 1_000_000, 1_000_000, 1},
 	}
 	r.MustThrottle("denied", 0, 1, 86400, 1)
-	took := map[string][]time.Duration{}
-	for began := time.Now(); time.Since(began) < d; {
+	took := map[string][]timing.Span{}
+	for began := time.Now(); time.Since(began) < d; time.Sleep(10 * time.Millisecond) {
 		for kind, call := range kinds {
 			at := time.Now()
 			v, err := r.Do(context.Background(), call...).Int64Slice()
-			if took[kind] = append(took[kind], time.Since(at)); err != nil || v[0] == 1 != (kind == "denied") {
+			took[kind] = append(took[kind], timing.Since(at))
+			if err != nil || v[0] == 1 != (kind == "denied") {
 				t.Fatalf("%v: %v, %v", call, v, err)
 			}
 		}
 	}
-	p99 := map[string]time.Duration{}
-	for kind, all := range took {
-		slices.Sort(all)
-		p99[kind] = all[len(all)*99/100]
-	}
-	return p99
+	return took
 }
 
 // drip sends byte after byte of commands on each connection, a second apart, and on

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
-	"limitd/internal/testutil/testenv"
 )
 
 // The switch overtakes a write or a deletion that an import has already sent.
@@ -48,7 +47,7 @@ func TestLateImportChangesNothing(t *testing.T) {
 	}
 }
 
-// On a machine that is too slow for that many keys, the switch must be refused.
+// docs/migrate.md says that about this many keys fit into the pause.
 func TestTwentyThousandExactKeys(t *testing.T) {
 	for kind, write := range map[string]string{"strings": "'SET', key, i", "hashes": "'HSET', key, 'n', i"} {
 		t.Run(kind, func(t *testing.T) {
@@ -60,13 +59,14 @@ func TestTwentyThousandExactKeys(t *testing.T) {
 			began := time.Now()
 			s.run(0, "import redis URL --match quota:*")
 			t.Log("the import took", time.Since(began))
+			began = time.Now()
 			output, code := s.try("mirror switch URL limitd --exact quota:*")
 			switch {
 			case code == 0 && strings.Contains(output, "20000 keys are exact"):
 				t.Log(output)
 				awaitAnswering(t, "limitd", proxy)
 			case strings.Contains(output, "the pause allows"), strings.Contains(output, "the pause has ended"):
-				testenv.Inconclusive(t, "%s", output)
+				framework.FailUnlessStalled(t, began, "%s", output)
 				awaitAnswering(t, "redis", proxy)
 			default:
 				t.Error(output)

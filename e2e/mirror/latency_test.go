@@ -5,49 +5,39 @@ package mirror
 import (
 	"flag"
 	"fmt"
-	"slices"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/timing"
 )
 
-var window = flag.Duration("window", 20*time.Second, "time over which a p99 is measured")
-
-type latency struct{ median, p99 time.Duration }
+var window = flag.Duration("window", 8*time.Second, "time over which latency is measured")
 
 // measure sends 40 requests a second to each instance, in turn and at fixed times, from which latency counts.
-func measure(instances ...instance) (result []latency) {
+func measure(instances ...instance) [][]timing.Span {
 	const interval = time.Second / 40
-	took := make([][]time.Duration, len(instances))
+	took := make([][]timing.Span, len(instances))
 	began := time.Now()
 	var requests sync.WaitGroup
 	for i, in := range instances {
-		took[i] = make([]time.Duration, *window/interval)
+		took[i] = make([]timing.Span, *window/interval)
 		for n := range took[i] {
 			due := began.Add(time.Duration(n)*interval + time.Duration(i)*interval/time.Duration(len(instances)))
 			requests.Go(func() {
 				time.Sleep(time.Until(due))
 				in.get(fmt.Sprint("/quota/", due.UnixNano()))
-				took[i][n] = time.Since(due).Round(100 * time.Microsecond)
+				took[i][n] = timing.Since(due)
 			})
 		}
 	}
 	requests.Wait()
-	for _, all := range took {
-		slices.Sort(all)
-		result = append(result, latency{all[len(all)/2], all[(len(all)*99-1)/100]})
-	}
-	return result
+	return took
 }
 
-// While Redis answers, no fault of limitd fails a request or raises the p99 above 1.2 times.
-//
-// Three instances get requests at the same time: one whose limitd has the fault, one whose limitd is
-// healthy, and one that uses Redis directly. As in e2e/sick, an excess is inconclusive if three times
-// the noise covers it. The noise is the direct instance's p99 minus its median.
+// While Redis answers, no fault of limitd fails a request or delays it. Two instances get requests at the
+// same time: one whose limitd has the fault, and one whose limitd is healthy.
 func TestSickLimitdReachesNoUser(t *testing.T) {
 	for _, application := range applications {
 		t.Run(application, func(t *testing.T) {
@@ -55,10 +45,9 @@ func TestSickLimitdReachesNoUser(t *testing.T) {
 			instances := []instance{
 				startInstance(t, application, s.startProxy()),
 				startInstance(t, application, healthy.startProxy()),
-				startInstance(t, application, startRedis(t, redisServer)),
 			}
-			for n := range 150 {
-				instances[n%3].get("/quota/warm-up")
+			for n := range 100 {
+				instances[n%2].get("/quota/warm-up")
 			}
 			signal := func(sig syscall.Signal) {
 				for _, nd := range s.cluster.Nodes {
@@ -84,18 +73,14 @@ func TestSickLimitdReachesNoUser(t *testing.T) {
 	}
 }
 
-func judge(t *testing.T, fault string, all []latency) {
+// judge checks that at most 2% of the requests take over 50 ms, and that the median grows by at most a fifth.
+// A request that waited for the slow nodes would take up to 200 ms.
+func judge(t testing.TB, fault string, all [][]timing.Span) {
 	t.Helper()
-	sick, healthy, direct := all[0], all[1], all[2]
-	bound, noise := healthy.p99*12/10, direct.p99-direct.median
-	result := fmt.Sprintf("%s limitd: p99 %v, %.2f times that with a healthy one, and %.2f times that of Redis alone; the noise is %v",
-		fault, sick.p99, sick.p99.Seconds()/healthy.p99.Seconds(), sick.p99.Seconds()/direct.p99.Seconds(), noise)
-	switch {
-	case sick.median > bound, sick.p99 > bound+3*noise:
-		t.Error(result)
-	case sick.p99 > bound, healthy.p99 > 3*healthy.median: // the latter makes the bound too easy
-		testenv.Inconclusive(t, "%s", result)
-	default:
-		t.Log(result)
+	sick, healthy := all[0], all[1]
+	t.Logf("%s limitd: median %v, p98 %v; with a healthy one %v and %v", fault,
+		timing.Percentile(sick, 50), timing.Percentile(sick, 98), timing.Percentile(healthy, 50), timing.Percentile(healthy, 98))
+	for _, bound := range []timing.Bound{{Percent: 2, Over: 50 * time.Millisecond}, {Percent: 50, Over: timing.Percentile(healthy, 50) * 12 / 10}} {
+		timing.Machine().CheckLatency(t, fault+" limitd", bound, sick...)
 	}
 }

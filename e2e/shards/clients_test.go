@@ -10,18 +10,15 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
-	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/timing"
 )
 
 // neededSettings are the only departures from the clients' defaults. docs/clients-reference.md has them, and
 // TestClientsFailLikewiseOnRedisCluster shows what happens without them.
 var neededSettings = map[string][]string{
-	"GLIDE":    {"requestTimeout"}, // "GLIDE-defaults" runs beside it
+	"GLIDE":    {"requestTimeout"}, // see countWithGLIDEDefaults
 	"Lettuce6": {"validateClusterNodeMembership"},
 }
-
-// glideDefaults has a timeout that a busy machine cannot meet.
-const glideDefaults = "GLIDE-defaults"
 
 // followsNoRedirect has the uses that fail in a split with any settings. The same page and test have them.
 var followsNoRedirect = map[string][]string{"Jedis": {"pipeline"}}
@@ -40,10 +37,7 @@ func countWith(counters *framework.Counters, client string, d driver, except ...
 			began := time.Now()
 			got := d.Ask(use, "hit", tag+client+use)
 			longest = max(longest, time.Since(began))
-			if client == glideDefaults && strings.Contains(got, "timed out") {
-				testenv.Inconclusive(counters.T, "%s, %s: a pause has outlasted its 250 ms", client, use)
-				except = append(except, use)
-			} else if got != strconv.FormatInt(want, 10) {
+			if got != strconv.FormatInt(want, 10) {
 				counters.T.Errorf("%s, %s, call %d on %s: %s", client, use, want, tag, got)
 				except = append(except, use)
 			}
@@ -61,31 +55,38 @@ func TestClientsWhileOneShardGrowsToFour(t *testing.T) {
 	for _, client := range []string{"Lettuce6", "Lettuce", "Jedis", "go-redis", "ioredis", "redis-py", "redis-py8", "GLIDE"} {
 		drivers[client] = startDriver(t, client, p.port, neededSettings[client]...)
 	}
-	countWith(counters, glideDefaults, startDriver(t, "GLIDE", p.port))
+	glide := startDriver(t, "GLIDE", p.port)
 	for client, d := range drivers {
 		countWith(counters, client, d, followsNoRedirect[client]...)
 	}
 	counters.AwaitProgress()
+	timeouts := countWithGLIDEDefaults(counters, glide)
+	counters.AwaitProgress()
+	var changes []timing.Span
+	change := func(do func()) {
+		began := time.Now()
+		do()
+		changes = append(changes, timing.Since(began))
+		counters.AwaitProgress()
+	}
 
 	t.Log("killing the leader of the unsharded cluster")
-	s.shards[0].killLeader()
-	counters.AwaitProgress()
+	change(s.shards[0].killLeader)
 
 	s.enable()
 	for _, source := range []int{0, 1, 0} {
 		t.Log("splitting shard", source)
-		s.split(s.shards[source])
-		counters.AwaitProgress()
+		change(func() { s.split(s.shards[source]) })
 	}
 	for i, sh := range s.shards {
 		t.Log("killing the leader of shard", i)
-		sh.killLeader()
-		counters.AwaitProgress()
+		change(sh.killLeader)
 	}
 	for quarter, shard := range []int{0, 3, 1, 2} {
 		framework.WantReply(t, dial(t, p.addr(shard), nil), "1", "EXISTS", tags[quarter]+"go-redismulti")
 	}
 	counters.Stop()
+	checkTimeouts(t, *timeouts, changes)
 	s.checkRouting(drivers)
 }
 

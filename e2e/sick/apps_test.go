@@ -21,15 +21,13 @@ import (
 // userRate is the number of requests a second that each application gets.
 const userRate = 40
 
-// startApps starts Flask, Express and the control, with their users, and lets them warm up.
-func startApps(c *cluster) (apps []load, noise control) {
+// startApps starts Flask and Express, with their users, and lets them warm up.
+func startApps(c *cluster) (apps []load) {
 	t := c.t
 	flask := startFlask(t, c.proxyURL())
-	express := startExpress(t, "express", c.proxyURL())
-	unlimited := startExpress(t, "control", "")
+	express := startExpress(t, c.proxyURL())
 	framework.AwaitHTTP(t, flask+"/greedy", http.StatusTooManyRequests, "")
 	framework.AwaitHTTP(t, express+"/greedy", http.StatusTooManyRequests, "")
-	framework.AwaitHTTP(t, unlimited+"/steady", http.StatusOK, "")
 
 	// An idle connection would occupy one of gunicorn's workers.
 	closing := &http.Transport{DisableKeepAlives: true}
@@ -37,15 +35,14 @@ func startApps(c *cluster) (apps []load, noise control) {
 	pooling := &http.Transport{MaxIdleConnsPerHost: 1000, IdleConnTimeout: 3 * time.Second}
 	apps = []load{
 		startLoad(t, "flask", userRate, users(t, flask, closing)),
-		startLoad(t, "express", userRate, users(t, express, pooling.Clone())),
+		startLoad(t, "express", userRate, users(t, express, pooling)),
 	}
-	noise = control{t, startLoad(t, "control", userRate, users(t, unlimited, pooling.Clone()))}
 	time.Sleep(2 * time.Second)
-	return apps, noise
+	return apps
 }
 
 func appEnv(redisURL string, more ...string) []string {
-	return append(more, "REDIS_URL="+redisURL, fmt.Sprint("WORK_MS=", work.Milliseconds()))
+	return append(more, "REDIS_URL="+redisURL, "WORK_MS=10")
 }
 
 func startFlask(t *testing.T, redisURL string) (url string) {
@@ -61,9 +58,9 @@ func startFlask(t *testing.T, redisURL string) (url string) {
 	return "http://" + addr
 }
 
-func startExpress(t *testing.T, name, redisURL string) (url string) {
+func startExpress(t *testing.T, redisURL string) (url string) {
 	addr := framework.ReserveAddr(t, 1)
-	launchTypeScript(t, name, appEnv(redisURL, "PORT="+framework.PortOf(addr)), "express_app.ts")
+	launchTypeScript(t, "express", appEnv(redisURL, "PORT="+framework.PortOf(addr)), "express_app.ts")
 	return "http://" + addr
 }
 

@@ -1,5 +1,5 @@
 // Package sick tests what an application's users get while limitd is slow or has no quorum. Its tests
-// have the build tag sick, and need root.
+// have the build tag sick, and need root. With -short, only the main cases run.
 //
 // Each case starts three nodes in [limitd/jepsen/lab], with TLS, a password and default timing. Two
 // applications use them through `limitd proxy`, and both fail open: Flask-Limiter on four synchronous
@@ -7,15 +7,12 @@
 // at fixed times. Latency counts from the scheduled time, and a user gives up after 5 s. Every
 // eighth request is from a greedy user, who must get 429 whenever the limiter decides.
 //
-// # Comparing latencies
+// # Bounds
 //
-// The normal p99 is that of the -window before the fault. It is compared with the p99 of the -window
-// that starts at the deadline for recovery, while the fault is still on. Each handler waits for -work,
-// as it would for a database, so three times normal leaves the limiter about 30 ms by default. The
-// nodes keep their data in memory where there is room, because they would otherwise share one disk.
+// Each handler waits for 10 ms, as it would for a database. An application is normal if every request
+// is decided, at most 2% take over 100 ms, and at most a quarter over 45 ms. It must stay normal while a
+// follower is sick. While the leader is, it must be normal for the -window that starts at the deadline
+// for recovery. [limitd/internal/testutil/timing] says what happens if the machine stalls.
 //
-// The control is a second Express process without a limiter, which gets requests at the same time. The
-// noise of a window is the control's p99 minus its median. A latency above its bound is a failure,
-// unless three times the noise covers the excess; the check is then reported as inconclusive. So is a
-// comparison with a normal p99 above three times the normal median, which would be too easy to pass.
+// The nodes keep their data in memory where there is room, because they would otherwise share one disk.
 package sick

@@ -74,10 +74,3 @@ func observe(from time.Time, length time.Duration) span {
 	time.Sleep(time.Until(s.to))
 	return s
 }
-
-// observeNormal is [observe] for the period before a fault.
-func observeNormal() span {
-	normal := observe(time.Now(), *window)
-	time.Sleep(300 * time.Millisecond) // so that the fault catches none of its requests
-	return normal
-}

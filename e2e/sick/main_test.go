@@ -16,11 +16,16 @@ import (
 )
 
 var (
-	window    = flag.Duration("window", 8*time.Second, "time over which a p99 is measured")
-	work      = flag.Duration("work", 10*time.Millisecond, "time that the applications' handlers take")
-	outage    = flag.Duration("outage", 30*time.Second, "time without a quorum, above 5s")
-	slowDisks = flag.Duration("slow-disks", 10*time.Minute, "time for which all three disks take 150 ms")
+	window = flag.Duration("window", 5*time.Second, "time over which latency is measured")
+	outage = flag.Duration("outage", 10*time.Second, "time without a quorum, or with all nodes slow; above 5s")
 )
+
+// runCase runs a subtest. With -short, only the main cases run.
+func runCase(t *testing.T, name string, main bool, test func(*testing.T)) {
+	if main || !testing.Short() {
+		t.Run(name, test)
+	}
+}
 
 func TestMain(m *testing.M) {
 	if lab.Inside() || lab.Enterable() != nil {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 const (
@@ -22,26 +24,27 @@ type quorumLoss struct {
 	fault     fault
 	victims   []int // 0 is the leader
 	reachable []int // the nodes that get direct clients
+	main      bool
 }
 
 // Without a quorum, calls fail at once, so applications that fail open serve their full rate.
 func TestNoQuorum(t *testing.T) {
 	for _, q := range []quorumLoss{
-		{"two-killed", killed, []int{0, 1}, []int{2}},
-		{"followers-killed", killed, []int{1, 2}, []int{0}},
-		{"all-killed", killed, []int{0, 1, 2}, nil},
-		{"two-silenced", silenced, []int{0, 1}, []int{2}},
-		{"all-silenced", silenced, []int{0, 1, 2}, nil},
-		{"disks-stalled", stalledDisk, []int{0, 1, 2}, []int{0, 1}},
+		{"two-killed", killed, []int{0, 1}, []int{2}, true},
+		{"followers-killed", killed, []int{1, 2}, []int{0}, false},
+		{"all-killed", killed, []int{0, 1, 2}, nil, false},
+		{"two-silenced", silenced, []int{0, 1}, []int{2}, false},
+		{"all-silenced", silenced, []int{0, 1, 2}, nil, true},
+		{"disks-stalled", stalledDisk, []int{0, 1, 2}, []int{0, 1}, true},
 	} {
-		t.Run(q.name, q.test)
+		runCase(t, q.name, q.main, q.test)
 	}
 }
 
 func (q quorumLoss) test(t *testing.T) {
 	c := startCluster(t, q.fault.needs)
 	ioredis := startIORedis(c)
-	apps, control := startApps(c)
+	apps := startApps(c)
 	nodes := c.leaderFirst()
 	closed := []load{ioredis}
 	var open []load
@@ -52,7 +55,7 @@ func (q quorumLoss) test(t *testing.T) {
 	if len(q.reachable) > 0 { // Only a node knows the policies.
 		open = append(open, startProxyChecks(c, "open"))
 	}
-	before := observeNormal()
+	time.Sleep(time.Second) // so that the direct clients are connected
 	down := observe(c.inject(q.fault, pick(nodes, q.victims)...), *outage)
 	time.Sleep(100 * ms) // so that the last calls of the outage end before it does
 	c.heal()
@@ -64,33 +67,31 @@ func (q quorumLoss) test(t *testing.T) {
 	for _, l := range slices.Concat(apps, open, closed) {
 		last := l.finish().except(admitted, denied).lastAfter(healed)
 		t.Logf("%s: limits again after %v", l.name, last)
-		if last > limitsAgain {
-			t.Errorf("%s: a request got no decision %v after the quorum's return, want at most %v", l.name, last, limitsAgain)
-		}
+		framework.CheckLatency(t, l.name+" limits again", limitsAgain, last, healed)
 	}
 	for _, app := range apps {
 		checkOutcomes(t, app.name, app.finish(), admitted, denied, failedOpen)
 		// An application that served less than its full rate would have a growing queue.
-		control.checkRecovery(app, before, down.from, span{down.from.Add(fullRate), down.to})
+		checkRecovery(t, app, down.from, span{down.from.Add(fullRate), down.to})
 		checkCount(c, app)
 	}
 	checkCount(c, ioredis)
 	for _, l := range closed {
-		checkAnswersAtOnce(control, l, down, unavailable, inDoubt)
+		checkAnswersAtOnce(t, l, down, unavailable, inDoubt)
 	}
 	for _, l := range open {
-		checkAnswersAtOnce(control, l, down, admitted, failedOpen)
+		checkAnswersAtOnce(t, l, down, admitted, failedOpen)
 	}
 }
 
 // checkAnswersAtOnce checks the calls of an outage from the time when it is known.
-func checkAnswersAtOnce(c control, l load, down span, allowed ...outcome) {
+func checkAnswersAtOnce(t *testing.T, l load, down span, allowed ...outcome) {
 	known := span{down.from.Add(outageKnown), down.to}
 	all := l.finish().during(down)
-	c.t.Logf("%s: p99 %v once the outage is known; last call above 100ms at %v; %v",
+	t.Logf("%s: p99 %v once the outage is known; last call above 100ms at %v; %v",
 		l.name, all.during(known).percentile(99), all.slowerThan(100*ms).lastAfter(down.from), all)
-	c.checkP99(l, known, atOnce)
-	checkOutcomes(c.t, l.name, all.during(known), allowed...)
+	checkLatency(t, l.name, all.during(known), atOnce)
+	checkOutcomes(t, l.name, all.during(known), allowed...)
 }
 
 func pick(nodes []node, indexes []int) (picked []node) {

@@ -3,11 +3,12 @@
 package sick
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"limitd/internal/testutil/timing"
 )
 
 // outcome is one of these constants, or the code or text of an error.
@@ -67,13 +68,15 @@ func (all samples) lastAfter(start time.Time) (last time.Duration) {
 	return last.Round(10 * time.Millisecond)
 }
 
-// percentile returns a latency by the nearest-rank method, or 0 without samples.
-func (all samples) percentile(p int) time.Duration {
-	if len(all) == 0 {
-		return 0
+func (all samples) spans() (spans []timing.Span) {
+	for _, s := range all {
+		spans = append(spans, timing.Span{Began: s.due, Took: s.took})
 	}
-	sorted := slices.SortedFunc(slices.Values(all), func(a, b sample) int { return cmp.Compare(a.took, b.took) })
-	return sorted[(len(all)*p-1)/100].took.Round(100 * time.Microsecond)
+	return spans
+}
+
+func (all samples) percentile(p int) time.Duration {
+	return timing.Percentile(all.spans(), p).Round(100 * time.Microsecond)
 }
 
 func (all samples) outcomes() map[outcome]int {

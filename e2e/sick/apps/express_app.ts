@@ -1,5 +1,4 @@
 // An API behind rate-limiter-flexible that fails open. The body says whether the limiter decided.
-// Without REDIS_URL, it has no limiter and serves as the control.
 import { setTimeout as sleep } from "node:timers/promises";
 import express, { type RequestHandler } from "express";
 import { Redis } from "ioredis";
@@ -22,12 +21,10 @@ function limit(storeClient: Redis, points: number): RequestHandler {
 }
 
 const app = express();
-if (process.env.REDIS_URL) {
-  const redis = new Redis(process.env.REDIS_URL);
-  redis.on("error", (error) => console.error(error.message));
-  app.get("/steady", limit(redis, 1_000_000));
-  app.get("/greedy", limit(redis, 1));
-}
+const redis = new Redis(process.env.REDIS_URL!);
+redis.on("error", (error) => console.error(error.message));
+app.get("/steady", limit(redis, 1_000_000));
+app.get("/greedy", limit(redis, 1));
 app.get("/:user", async (_request, response) => {
   await sleep(Number(process.env.WORK_MS));
   response.send(response.locals.failedOpen ? "failed open" : "admitted");
