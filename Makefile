@@ -10,7 +10,7 @@ NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-.PHONY: run build install dist dist-packages dist-lambda dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions sick mirror shards nightly previous bench bench-previous
+.PHONY: run build install dist dist-packages dist-lambda dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions sick mirror shards release-check nightly previous bench bench-previous
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -62,8 +62,8 @@ references:
 test:
 	@RAPID_SEED=1 $(GO) run ./internal/testutil/gotest -vet=off -p 3 -parallel 6 ./cluster ./resp ./limiter ./...
 
-# Single suites of .ci/suites, and the suites that are too long or too random for .ci/run.
-lint compat jepsen kubernetes completions sick mirror shards nightly:
+# Single suites of .ci/suites, and the two tiers that follow .ci/run.
+lint compat jepsen kubernetes completions sick mirror shards release-check nightly:
 	@.ci/suites $@
 
 # After a release: make next-version RELEASED=COMMIT NEXT=X.Y.Z

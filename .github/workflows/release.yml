@@ -1,6 +1,6 @@
 # For a tag such as v0.4.0: the image and the chart in the repository's registry, and the files of
-# `make dist` with SBOMs and SHA256SUMS in a draft release. Nothing is published unless the tests and
-# the vulnerability check pass.
+# `make dist` with SBOMs and SHA256SUMS in a draft release. Nothing is published unless the gate, the
+# release check and the vulnerability check pass.
 # This file has been checked with actionlint, but has not run on GitHub.
 name: Release
 
@@ -15,8 +15,14 @@ jobs:
   tests:
     uses: ./.github/workflows/ci.yml
 
-  dist:
+  release-check:
     needs: tests
+    uses: ./.github/workflows/tier.yml
+    with:
+      tier: release-check
+
+  dist:
+    needs: release-check
     permissions:
       contents: write
       packages: write

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+)
+
+// summarize lists the attempts with this seed, and those with other seeds that did not pass.
+// It returns an error unless each suite's last attempt with this seed has passed.
+func summarize(w io.Writer, results *store, suites []string, took time.Duration) error {
+	fmt.Fprintln(w, "== summary")
+	var open []string
+	for _, suite := range suites {
+		all, err := results.attempts(suite, "*")
+		if err != nil {
+			return err
+		}
+		for _, a := range all {
+			if a.Seed == results.seed || a.Result != passed {
+				printAttempt(w, results, a)
+			}
+		}
+		if !hasPassed(slices.DeleteFunc(all, func(a attempt) bool { return a.Seed != results.seed })) {
+			open = append(open, suite)
+		}
+	}
+	fmt.Fprintf(w, "%d of %d suites have passed with SEED=%s. This run took %.0f s.\n", len(suites)-len(open), len(suites), results.seed, took.Seconds())
+	if len(open) > 0 {
+		return fmt.Errorf("not passed: %s", strings.Join(open, ", "))
+	}
+	if results.kept() {
+		fmt.Fprintf(w, "To test %s again, set another SEED.\n", results.commit)
+	}
+	return nil
+}
+
+func printAttempt(w io.Writer, results *store, a attempt) {
+	fmt.Fprintf(w, "%-14s %-11s %5d s", a.Suite, a.Result, a.Seconds)
+	if results.kept() {
+		fmt.Fprint(w, "  ", results.path(a, ".log"))
+	}
+	fmt.Fprintln(w)
+	for _, note := range a.Notes {
+		fmt.Fprintln(w, "   ", note)
+	}
+}
