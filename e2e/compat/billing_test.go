@@ -139,7 +139,7 @@ func TestReleaseTotalsSurviveAndGrow(t *testing.T) {
 		c := rel.start(t, 3, "")
 		b := books{t, rel, rel.start(t, 1, "").Nodes[0]}
 		first, last := c.Nodes[0], c.Nodes[2]
-		framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == rel.entry })
+		rel.awaitLevel(c)
 		b.write(c.Leader())
 		saved, events, backup := b.totals(b.twin), textReply(c.Leader().Client, "RL.EVENTS"), c.Leader().Client.Backup()
 		for _, row := range []string{"previous api,quota,customer=gone,", "2031-03-20 api,quota,customer=big,", "2031-04-20 api,quota,customer=vip,"} {
@@ -212,7 +212,7 @@ func TestReleaseNeverIgnoresARangeOfEndDates(t *testing.T) {
 	lacksRange := func(rel release) bool { return rel.entry >= billingEntry && rel.entry < expiryEntry }
 	runReleasesIf(t, lacksRange, func(t *testing.T, rel release) {
 		c := rel.start(t, 3, "")
-		framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == rel.entry })
+		rel.awaitLevel(c)
 		c.Leader().Client.Expect("1", "RL.POLICY SET", billingPolicies)
 		day := func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) }
 		refused := func(nd *framework.Node, want string) {
@@ -235,7 +235,7 @@ func TestReleaseNeverIgnoresEnded(t *testing.T) {
 	lacksEnded := func(rel release) bool { return rel.entry >= expiryEntry-1 && rel.entry <= expiryEntry }
 	runReleasesIf(t, lacksEnded, func(t *testing.T, rel release) {
 		c := rel.start(t, 3, "")
-		framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == rel.entry })
+		rel.awaitLevel(c)
 		old := c.Leader()
 		old.Client.Expect("1", "RL.POLICY SET", billingPolicies)
 		moveCalendarTo(old.Client, time.March)

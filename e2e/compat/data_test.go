@@ -23,7 +23,7 @@ func (r release) write(old framework.Client, prefix string) (check func(framewor
 	if !r.hasFeatures() {
 		return writeSample(old, prefix, 1100) // it has no limits.max_records_per_key
 	}
-	limits, features := writeSample(old, prefix, 100), writeFeatures(old, prefix)
+	limits, features := writeSample(old, prefix, 100), r.writeFeatures(old, prefix)
 	return func(c framework.Client) {
 		limits(c)
 		features(c)

@@ -23,12 +23,12 @@ func runScript(c framework.Client, lines string) {
 	}
 }
 
-// writeFeatures is writeSample for the records that came with entry version 3. In its
-// commands, @ stands for the prefix.
-func writeFeatures(old framework.Client, prefix string) (check func(framework.Client)) {
-	run := func(r framework.Client, script string) {
-		r.T.Helper()
-		runScript(r, strings.ReplaceAll(script, "@", prefix))
+// writeFeatures is writeSample for the records that came with entry version 3, and for functions
+// if the release has them. In its commands, @ stands for the prefix.
+func (r release) writeFeatures(old framework.Client, prefix string) (check func(framework.Client)) {
+	run := func(c framework.Client, script string) {
+		c.T.Helper()
+		runScript(c, strings.ReplaceAll(script, "@", prefix))
 	}
 	old.Expect("", "RL.POLICY SET", samplePolicies)
 	members := make([]any, 0, 1000)
@@ -59,12 +59,17 @@ func writeFeatures(old framework.Client, prefix string) (check func(framework.Cl
 		SET @counter 41 EX 86400 -> OK
 		HSET @hash b 1 a 2 -> 2
 		RPUSH @list x y z -> 3`)
+	checkFunctions := func(framework.Client) {}
+	if r.entry >= functionsEntry {
+		checkFunctions = writeFunctions(old, prefix)
+	}
 
-	return func(r framework.Client) {
-		r.T.Helper()
-		r.Expect(samplePolicies, "RL.POLICY GET")
-		r.Expect(prefix+"script", "EVALSHA "+sha+" 0")
-		run(r, `
+	return func(c framework.Client) {
+		c.T.Helper()
+		checkFunctions(c)
+		c.Expect(samplePolicies, "RL.POLICY GET")
+		c.Expect(prefix+"script", "EVALSHA "+sha+" 0")
+		run(c, `
 			RL.CHECK api user=@ann ID @check -> [1 10 9 *
 			RL.CHECK api user=@ann -> [1 10 8 *
 			RL.CHECK api user=@banned -> [0 0 0 *

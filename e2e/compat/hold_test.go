@@ -44,7 +44,7 @@ func TestReleaseIsReinstalledWhileTheLevelIsHeld(t *testing.T) {
 		}
 		follower.Process = framework.LaunchProgram(t, framework.Binary, []string{hold}, c.Dir, follower.ID, append(follower.Args, "--join", leader.Addr)...)
 		c.AwaitVoters(30*time.Second, c.Nodes...)
-		checkFeatures := writeFeatures(follower.Client, "held:")
+		checkFeatures := rel.writeFeatures(follower.Client, "held:")
 		follower.Client.MustThrottle("cell", 9, 1, 3600, 4)
 		c.AwaitSameHash(c.Nodes...)
 		var backup string
@@ -78,9 +78,17 @@ func TestReleaseIsReinstalledWhileTheLevelIsHeld(t *testing.T) {
 		}
 
 		follower.Kill()
-		for level, refusal := range map[int64]string{rel.entry: "the cluster is already at", expiryEntry - 1: "expected", framework.ThisEntry + 1: "expected", 0: "expected"} {
+		refusals := map[int64]string{expiryEntry - 1: "expected", framework.ThisEntry + 1: "expected", 0: "expected"}
+		if rel.entry < framework.ThisEntry {
+			refusals[rel.entry] = "the cluster is already at"
+		}
+		for level, refusal := range refusals {
 			wantRefusal(framework.Launch(t, c.Dir, follower.ID, append(follower.Args, "--feature-level", fmt.Sprint(level))...), fmt.Sprintf("--feature-level %d: %s", level, refusal))
 		}
+		if rel.entry == framework.ThisEntry { // the way back needs no hold
+			c.StartBuild(rel.bin, follower)
+		}
 		c.StartAll()
+		c.AwaitSameHash(c.Nodes...)
 	})
 }

@@ -3,6 +3,8 @@
 package compat
 
 import (
+	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +13,39 @@ import (
 
 	"limitd/e2e/framework"
 )
+
+// proxy is a limitd proxy of either build.
+type proxy struct {
+	*framework.Process
+	port    int    // with --cluster, that of shard 0
+	metrics string // their URL
+	client  framework.Client
+}
+
+// startProxy starts a proxy, and waits until it has found the cluster.
+func startProxy(t *testing.T, bin string, c *framework.Cluster, flags ...string) proxy {
+	t.Helper()
+	const maxShards = 3
+	port, http := framework.ReserveLocal(t, maxShards), framework.ReserveAddr(t, 1)
+	args := []string{"proxy", "--addr", addresses(c), "--listen", framework.Addr(port), "--http-listen", http, "--timeout", "30s"}
+	p := proxy{
+		Process: framework.LaunchProgram(t, bin, nil, c.Dir, "proxy of "+filepath.Base(bin), append(args, flags...)...),
+		port:    port,
+		metrics: "http://" + http + "/metrics",
+		client:  framework.Dial(t, framework.Addr(port)),
+	}
+	framework.AwaitHTTP(t, p.metrics, 200, "limitd_proxy_can_resend 1")
+	return p
+}
+
+// addresses returns a cluster's value for --addr.
+func addresses(c *framework.Cluster) string {
+	var all []string
+	for _, nd := range c.Nodes {
+		all = append(all, nd.Addr)
+	}
+	return strings.Join(all, ",")
+}
 
 // The proxy relays to nodes without slots, and numbers the batches of new connections once they are upgraded.
 func TestReleaseBehindTheProxy(t *testing.T) {
@@ -44,15 +79,12 @@ func TestReleaseBehindTheProxy(t *testing.T) {
 func TestReleaseProxiesSurviveRollingUpgrade(t *testing.T) {
 	forEachReleaseSince(t, slotsEntry, func(t *testing.T, rel release) {
 		c := rel.start(t, 3, "")
-		nodes := c.Nodes[0].Addr + "," + c.Nodes[1].Addr + "," + c.Nodes[2].Addr
 		counters := framework.Counters{T: t}
 		defer counters.Stop()
 		for name, bin := range map[string]string{"old-proxy": rel.bin, "new-proxy": framework.Binary} {
-			listen, http := framework.ReserveAddr(t, 1), framework.ReserveAddr(t, 1)
-			framework.LaunchProgram(t, bin, nil, c.Dir, name, "proxy", "--addr", nodes, "--listen", listen, "--http-listen", http, "--timeout", "30s")
-			framework.AwaitHTTP(t, "http://"+http+"/metrics", 200, "limitd_proxy_can_resend 1")
+			p := startProxy(t, bin, c)
 			// The count is in database 3, so it is right only if the session's state moves too.
-			client := redis.NewClient(&redis.Options{Addr: listen, DB: 3, MaxRetries: -1, ReadTimeout: time.Minute})
+			client := redis.NewClient(&redis.Options{Addr: framework.Addr(p.port), DB: 3, MaxRetries: -1, ReadTimeout: time.Minute})
 			t.Cleanup(func() { client.Close() })
 			counters.Start(name, func(n int64) error {
 				got, err := client.Incr(t.Context(), name).Result()
@@ -67,4 +99,50 @@ func TestReleaseProxiesSurviveRollingUpgrade(t *testing.T) {
 			c.StartAll()
 		}
 	})
+}
+
+// A proxy of one build shares its connections to a node of the other, in each mode of RL.RUN.
+func TestReleaseProxiesShareConnections(t *testing.T) {
+	forEachReleaseSince(t, functionsEntry, func(t *testing.T, rel release) {
+		t.Run("old proxy", func(t *testing.T) { checkLinks(t, rel.bin, framework.StartPatientCluster(t, 1)) })
+		t.Run("old node", func(t *testing.T) { checkLinks(t, framework.Binary, rel.start(t, 1, "")) })
+	})
+}
+
+func checkLinks(t *testing.T, proxyBin string, c *framework.Cluster) {
+	p := startProxy(t, proxyBin, c)
+
+	// Each client has an open transaction. With version 1 of the protocol, it would have a connection too.
+	clients := make([]framework.Client, 20)
+	for i := range clients {
+		clients[i] = framework.Dial(t, framework.Addr(p.port))
+		runScript(clients[i], "MULTI -> OK\nINCR count -> QUEUED")
+	}
+	_, sample, _ := strings.Cut(httpBody(t, p.metrics), "\nlimitd_proxy_pool_connections ")
+	var connections int
+	if _, err := fmt.Sscan(sample, &connections); err != nil || connections >= len(clients) {
+		t.Errorf("%d clients use %d connections to the node: %v", len(clients), connections, err)
+	}
+	for i, client := range clients {
+		framework.WantReply(t, client, fmt.Sprintf("[%d]", i+1), "EXEC")
+	}
+
+	// Mode 1: a call that waits.
+	for range 2 {
+		p.client.Expect("[1 ", "RL.TAKE paced gcra:5/1s,burst=1 WAIT 10s")
+	}
+
+	// Mode 2: a command that is too large for a part.
+	large := "return 7 --" + strings.Repeat("x", 20_000)
+	framework.WantReply(t, p.client, "7", "EVAL", large, 0)
+
+	// Mode 3: a subscription.
+	subscription := clients[0].Subscribe(t.Context(), "news")
+	defer subscription.Close()
+	for _, want := range []string{"subscribe: news", "Message<news: hello>"} {
+		if got, err := subscription.ReceiveTimeout(t.Context(), time.Minute); fmt.Sprint(got) != want {
+			t.Fatalf("the subscriber got %v, %v; want %s", got, err, want)
+		}
+		framework.WantReply(t, p.client, "", "PUBLISH", "news", "hello")
+	}
 }

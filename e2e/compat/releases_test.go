@@ -92,6 +92,22 @@ func (r release) start(t *testing.T, nodes int, settings string) *framework.Clus
 	return c
 }
 
+// awaitLevel waits until the leader is at the release's feature level.
+func (r release) awaitLevel(c *framework.Cluster) {
+	c.T.Helper()
+	framework.Eventually(c.T, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == r.entry })
+}
+
+// startRestored has this build restore a backup into a cluster of one node, and waits until that leads.
+func startRestored(t *testing.T, backup string) *framework.Node {
+	t.Helper()
+	c := framework.NewCluster(t, 1, framework.PatientLimits)
+	nd := c.Nodes[0]
+	framework.MustRun(t, ".", framework.Binary, "snapshot", "restore", backup, "--data-dir", nd.DataDir, "--node", nd.ID, "--config", c.ConfigFile)
+	c.Start(nd)
+	return c.Leader()
+}
+
 // restore has the release restore a backup into a node's data directory.
 func (r release) restore(c *framework.Cluster, nd *framework.Node, backup string) {
 	c.T.Helper()
@@ -168,3 +184,7 @@ const expiryEntry = 6
 // slotsEntry is the entry version that brought batch slots, the proxy, spares, confirmed backups, and
 // holds that keep their units until they are charged.
 const slotsEntry = 7
+
+// functionsEntry is the entry version that brought functions, retention records, shards and the
+// mirror. Its release also brought version 2 of the proxy's protocol.
+const functionsEntry = 8

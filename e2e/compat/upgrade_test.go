@@ -31,8 +31,8 @@ func upgradeFromRelease(t *testing.T, rel release, settings string) {
 	first, second, last := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	checkFeatures := func(framework.Client) {}
 	if rel.hasFeatures() {
-		framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == rel.entry })
-		checkFeatures = writeFeatures(first.Client, "before:")
+		rel.awaitLevel(c)
+		checkFeatures = rel.writeFeatures(first.Client, "before:")
 	}
 	const cellLimit = 1_000_000
 	cell := framework.StartLoad(t, "cell", cellLimit, 1, first.Addr, second.Addr, last.Addr)
@@ -69,7 +69,7 @@ func upgradeFromRelease(t *testing.T, rel release, settings string) {
 			}
 			checkNewFeatures(first.Client, nd.ID+" upgraded, "+leader.ID+" leads", rel.hasFeatures())
 			if rel.hasFeatures() { // written through one build and read through the other
-				writeFeatures(nd.Client, nd.ID+leader.ID+":")(last.Client)
+				rel.writeFeatures(nd.Client, nd.ID+leader.ID+":")(last.Client)
 			}
 			if rel.hasFeatures() && rel.entry < billingEntry {
 				nd.Client.Expect("ERR this feature is not available", "RL.POLICY SET [policy] MESSAGE dropped")
