@@ -63,7 +63,7 @@ func checkAsyncLoss(e *evidence, r *result) {
 		}
 		judged++
 		if d.lost {
-			r.violation(d.example("%s; it was answered early and lost, although nothing failed", d.op))
+			e.reportLoss(r, at.lo, at.hi, d.example("%s; it was answered early and lost, although nothing failed", d.op))
 		}
 	}
 	r.setFigure("charges_without_failure", judged)

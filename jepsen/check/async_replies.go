@@ -106,7 +106,8 @@ func checkAsyncWait(e *evidence, r *result) {
 		if slices.Max(wait.reply) == 0 {
 			reportedLoss++
 			if !e.mayReportLoss(wait) {
-				r.violation(example("%s, although nothing failed", wait).onNode(wait.invoke.Node).withOps(wait))
+				first := e.opByTag[wait.invoke.After[0]]
+				e.reportLoss(r, first.start(), wait.end(), example("%s, although nothing failed", wait).onNode(wait.invoke.Node).withOps(wait))
 			}
 			continue
 		}

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"math"
 	"slices"
 	"strings"
 
@@ -33,8 +32,8 @@ const (
 //     whether or not there is a majority.
 //   - After the faults were healed, all nodes came back.
 //
-// A correct system passes, unless the machine is overloaded, because an election takes a few
-// heartbeat timeouts and every call has a timeout.
+// A correct system passes because an election takes a few heartbeat timeouts and every call has a
+// timeout. stalls.go has the rules for a machine that is overloaded.
 //
 // It uses no traces, and trusts health.jsonl and run.json. It requires no service from rings, bridges
 // and other partial partitions, which have no healthy majority.
@@ -46,9 +45,13 @@ func checkAvailability(e *evidence, r *result) {
 		r.undecided(example("there is no health.jsonl, so nothing says when service was due"))
 		return
 	}
+	verifyMachineKeptUp(e, r)
 	verifyService(e, r)
 	verifyAnswerDeadline(e, r)
 }
+
+// grace returns how long a healthy majority may take to elect a leader and catch up.
+func (e *evidence) grace() int64 { return max(minGrace, graceHeartbeats*e.run.HeartbeatNS) }
 
 // servicePeriod says that the calls sent to some nodes during [from, to] must be served.
 type servicePeriod struct {
@@ -59,11 +62,10 @@ type servicePeriod struct {
 // servicePeriods returns a period for each healthy majority that lasted long enough. It starts after
 // the grace, and ends so early that the deadline of its last call passes before the majority changes.
 func (e *evidence) servicePeriods() (periods []servicePeriod) {
-	grace := max(minGrace, graceHeartbeats*e.run.HeartbeatNS)
 	var majority []string
 	var since int64
 	endMajority := func(at int64) {
-		p := servicePeriod{from: since + grace, to: at - healthDelay - serviceDeadline, nodes: majority}
+		p := servicePeriod{from: since + e.grace(), to: at - healthDelay - serviceDeadline, nodes: majority}
 		if majority != nil && p.from < p.to {
 			periods = append(periods, p)
 		}
@@ -105,31 +107,69 @@ func (e *evidence) opsDue(p servicePeriod) (due []*op) {
 	return due
 }
 
-// verifyService looks for outages in each period, and verifies the share served over all of them.
+// verifyService judges the calls that were due, except the unserved ones that a stall overlaps. If
+// they fail only because of those that were sent within the grace after a stall, the run is noisy.
 func verifyService(e *evidence, r *result) {
-	var due int64
-	var unserved []*op
-	for _, p := range e.servicePeriods() {
-		ops := e.opsDue(p)
-		verifyNoOutage(r, p, ops)
-		due += int64(len(ops))
-		unserved = append(unserved, slices.DeleteFunc(ops, (*op).servedInTime)...)
+	overlapped := func(o *op) bool { return e.stalled(o.start(), o.waitedUntil(o.start()+serviceDeadline)) > 0 }
+	s := e.judgeService(overlapped)
+	r.Checked += s.due
+	r.setFigure("due", s.due)
+	r.setFigure("served", s.served)
+	r.setFigure("excused", s.excused)
+	if s.excused*100 > (s.due+s.excused)*maxExcusedPercent {
+		r.noise(example("stalls of the machine excuse %d of %d calls", s.excused, s.due+s.excused))
 	}
-	served := due - int64(len(unserved))
-	r.Checked += due
-	r.setFigure("due", due)
-	r.setFigure("served", served)
-	if len(unserved) <= 1 {
-		return // one call is tolerated, even among fewer than 100
+	certain := e.judgeService(func(o *op) bool { return overlapped(o) || e.stalled(o.start()-e.grace(), o.start()) > 0 })
+	for _, x := range certain.failures {
+		r.violation(x)
 	}
-	if served*100 < due*minServedPercent {
-		x := example("of %d calls to a healthy majority %d were not answered ok within a second, more than 1 in 100; the first: %s",
-			due, len(unserved), unserved[0])
-		r.violation(x.withOps(unserved[:min(len(unserved), maxExamples)]...))
+	if len(certain.failures) > 0 {
+		return
+	}
+	for _, x := range s.failures {
+		x.Says = "after a stall of the machine: " + x.Says
+		r.noise(x)
 	}
 }
 
-func verifyNoOutage(r *result, p servicePeriod, ops []*op) {
+// waitedUntil returns when the client got a reply or gave up, or limit if that is earlier.
+func (o *op) waitedUntil(limit int64) int64 {
+	if o.done == nil {
+		return limit
+	}
+	return min(o.done.Time, limit)
+}
+
+// service is what became of the calls of all service periods. Excused calls do not count as due.
+type service struct {
+	due, served, excused int64
+	failures             []Example
+}
+
+// judgeService looks for outages in each period, and verifies the share served over all of them.
+func (e *evidence) judgeService(excused func(*op) bool) (s service) {
+	var unserved []*op
+	for _, p := range e.servicePeriods() {
+		all := e.opsDue(p)
+		ops := slices.DeleteFunc(all, func(o *op) bool { return !o.servedInTime() && excused(o) })
+		s.failures = append(s.failures, outages(p, ops)...)
+		s.due += int64(len(ops))
+		s.excused += int64(len(all) - len(ops))
+		unserved = append(unserved, slices.DeleteFunc(ops, (*op).servedInTime)...)
+	}
+	s.served = s.due - int64(len(unserved))
+	if len(unserved) <= 1 {
+		return s // one call is tolerated, even among fewer than 100
+	}
+	if s.served*100 < s.due*minServedPercent {
+		x := example("of %d calls to a healthy majority %d were not answered ok within a second, more than 1 in 100; the first: %s",
+			s.due, len(unserved), unserved[0])
+		s.failures = append(s.failures, x.withOps(unserved[:min(len(unserved), maxExamples)]...))
+	}
+	return s
+}
+
+func outages(p servicePeriod, ops []*op) (found []Example) {
 	var streak []*op // unserved in a row
 	for _, o := range ops {
 		if o.servedInTime() {
@@ -141,10 +181,11 @@ func verifyNoOutage(r *result, p servicePeriod, ops []*op) {
 		if len(streak) >= outageCalls && o.start()-first.start() >= outageDuration {
 			x := example("no service from %d to %d ns of the run, %d calls, though %s were a healthy majority from %d on; the last call: %s",
 				first.start(), o.start(), len(streak), strings.Join(p.nodes, ", "), p.from, o)
-			r.violation(x.onNode(o.invoke.Node).withOps(first, o))
+			found = append(found, x.onNode(o.invoke.Node).withOps(first, o))
 			streak = nil
 		}
 	}
+	return found
 }
 
 // servedInTime reports whether the operation got a proper answer within serviceDeadline. Some errors
@@ -162,6 +203,7 @@ func (o *op) servedInTime() bool {
 }
 
 // verifyAnswerDeadline verifies that each call completes within answerDeadline, with any outcome.
+// The time for which the machine stalled meanwhile does not count.
 func verifyAnswerDeadline(e *evidence, r *result) {
 	var slowest int64
 	runEnd := e.lastClientEvent()
@@ -175,14 +217,21 @@ func verifyAnswerDeadline(e *evidence, r *result) {
 			continue // a fault hit the node itself
 		}
 		r.Checked++
-		took := int64(math.MaxInt64)
-		if o.done != nil {
-			took = o.done.Time - o.start()
+		end := o.waitedUntil(plusInfinity)
+		slowest = max(slowest, end-o.start())
+		excess := end - deadline
+		if e.stalled(o.start(), deadline) > 0 { // a later stall cannot have made it late
+			excess -= e.stalled(o.start(), end)
 		}
-		slowest = max(slowest, took)
-		if took > answerDeadline {
-			r.violation(o.example("%s; not answered within %d ns, though the node ran and was reached", o, answerDeadline))
+		if excess <= 0 {
+			continue
 		}
+		x := o.example("%s; not answered within %d ns, though the node ran and was reached", o, answerDeadline)
+		if excess > e.grace() {
+			r.violation(x)
+			continue
+		}
+		e.reportUnlessStalled(r, o.start(), deadline, x)
 	}
 	r.setFigure("slowest_answer_ns", slowest)
 }

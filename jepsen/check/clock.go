@@ -19,10 +19,10 @@ const (
 //	boot time of a node  = harness time + bootOffset[node]
 //	cluster time         = boot time of the leader + terms[term].offset
 //
-// It assumes only that the hardware clocks run at the same rate. The bounds on the offsets follow
-// from which events must have happened before which.
+// It assumes that the nodes share one machine's boot clock, which runs at the harness's rate. The
+// bounds on the offsets follow from which events must have happened before which.
 type clocks struct {
-	bootOffset map[string]span       // lacks a node that decided no answered operation
+	bootOffset map[string]span       // empty if no node decided an answered operation
 	terms      map[uint64]*termClock // the terms that have a round
 }
 
@@ -34,23 +34,51 @@ type termClock struct {
 }
 
 func newClocks(e *evidence) clocks {
-	return clocks{bootOffset: e.bootOffsets(), terms: e.termClocks()}
+	return clocks{bootOffset: e.shareOffsets(e.bootOffsets()), terms: e.termClocks()}
 }
 
-// checkClocks verifies that the decisions can be placed in harness time, because other checkers pass
-// over those that cannot. Contradictory bounds make the run unknown. A node has no bounds if none of its
-// answers reached a client, and its decisions then count as skipped.
+// maxOffsetWidth is how far apart the bounds on the boot offset may be. The checkers give the nodes
+// the benefit of that doubt, so wider bounds would hide violations.
+const maxOffsetWidth = 20 * millisecond
+
+// checkClocks verifies that all decisions can be placed in harness time, because other checkers pass
+// over those that cannot. Missing or wide bounds are noise. Contradictory ones are not: a node may
+// have answered before it decided.
 func checkClocks(e *evidence, r *result) {
-	for _, n := range e.nodes {
-		if offset := e.clocks.bootOffset[n.name]; offset.empty() {
-			r.undecided(example("the boot clock of %s is at least %d and at most %d ns ahead of the clients' clock", n.name, offset.lo, offset.hi).onNode(n.name))
-		}
+	offset := commonOffset(e.clocks.bootOffset)
+	switch {
+	case offset.empty():
+		r.undecided(example("the bounds on how far the boot clock is ahead of the clients' clock contradict each other: %v ns", e.clocks.bootOffset))
+	case offset.bounded() && offset.hi-offset.lo > maxOffsetWidth:
+		r.noise(example("the boot clock is known only to within %v", time.Duration(offset.hi-offset.lo)))
 	}
 	for _, d := range slices.Concat(e.decisions, e.early) {
 		_, known := e.clocks.harnessTime(d.row)
 		r.Checked++
 		r.Skipped += oneIf(!known)
 	}
+}
+
+// shareOffsets gives every node the bounds that all nodes put on their common boot clock. If those
+// contradict each other, each node keeps its own, so that the others can still be judged.
+func (e *evidence) shareOffsets(own map[string]span) map[string]span {
+	common := commonOffset(own)
+	if !common.bounded() || common.empty() {
+		return own
+	}
+	shared := map[string]span{}
+	for _, n := range e.nodes {
+		shared[n.name] = common
+	}
+	return shared
+}
+
+func commonOffset(offsets map[string]span) span {
+	common := unbounded
+	for _, offset := range offsets {
+		common = common.intersect(offset)
+	}
+	return common
 }
 
 // bootOffsets bounds each node's boot time minus harness time, from the rows that were written

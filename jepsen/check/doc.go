@@ -55,8 +55,8 @@
 //     the harness records what it has done to nodes and links.
 //
 // The offsets between the clocks are known only within bounds (clock.go). A checker uses the bound
-// that favours the system, so that uncertainty causes no false alarm. A node that decided no answered
-// operation has no such bounds: its clock cannot be placed.
+// that favours the system, so that uncertainty causes no false alarm. A run whose bounds are missing or
+// wide does not pass.
 //
 // In formulas, T is a bucket's time per unit, W a counter's period, and H the heartbeat timeout. P1 to
 // P10 are the guarantees.

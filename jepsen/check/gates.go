@@ -7,10 +7,14 @@ import (
 
 // checkGates verifies that each figure with a gate in run.json reaches that minimum. A run with few
 // denials or no change of leader, for example, would pass the other checkers and prove little. That
-// is no fault of the system, so the result is unknown and not invalid.
+// is no fault of the system, so the result is unknown and not invalid. So it is after a fault that
+// could not show what it is for.
 func checkGates(e *evidence, r *result) {
 	figures := e.figures()
 	r.Checked = 1 // so that a run without gates is valid
+	for _, says := range e.run.Undecided {
+		r.noise(Example{Says: says})
+	}
 	for _, name := range slices.Sorted(maps.Keys(e.run.Gates)) {
 		r.Checked++
 		minimum := e.run.Gates[name]

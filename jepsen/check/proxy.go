@@ -59,8 +59,12 @@ func checkProxyAnswers(e *evidence, r *result) {
 		served, steps := e.servedSteps(o.Time-proxyLookback, o.Time-serviceStep)
 		gaveUpEarly := took < proxyRetryTime && served > 0
 		missedService := served == steps && e.steadyMajority(o.Time-proxyLookback, o.Time)
-		if gaveUpEarly || missedService {
-			r.violation(example("%v failed after %v, although the cluster served: %s", o, time.Duration(took), o.Error))
+		x := example("%v failed after %v, although the cluster served: %s", o, time.Duration(took), o.Error)
+		switch {
+		case gaveUpEarly:
+			r.violation(x)
+		case missedService:
+			e.reportUnlessStalled(r, o.Time-proxyLookback, o.Time, x)
 		}
 	}
 	r.setFigure("unanswered", failed)

@@ -10,6 +10,7 @@ type result struct {
 	Result
 	violations int64
 	unknown    int64
+	noisy      []Example
 }
 
 // violation records a counterexample, which makes the result invalid.
@@ -23,6 +24,9 @@ func (r *result) undecided(x Example) {
 	r.unknown++
 	r.addExample(x)
 }
+
+// noise records a case that could not be decided because of the run's circumstances, such as a stall.
+func (r *result) noise(x Example) { r.noisy = append(r.noisy, x) }
 
 func (r *result) addExample(x Example) {
 	if len(r.Examples) < maxExamples {
@@ -46,7 +50,7 @@ func (r *result) status() Status {
 		return Unknown
 	case r.Checked == 0: // a checker that examined nothing has shown nothing
 		return Unknown
-	case r.Skipped > r.Checked/2:
+	case len(r.noisy) > 0:
 		return Unknown
 	}
 	return Valid

@@ -48,17 +48,32 @@ func Run(dir string) (Verdict, error) {
 		maps.Copy(v.Figures, e.regional.Figures())
 	}
 	for _, c := range e.checkers() {
-		r := &result{Result: Result{Name: c.name, Promise: c.promise, Says: c.says}}
-		c.run(e, r)
-		r.Status = r.status()
-		r.setFigure("found", r.violations)
-		v.Checks = append(v.Checks, r.Result)
+		r := c.judge(e)
+		v.Checks = append(v.Checks, r)
 		v.Status = worse(v.Status, r.Status)
 	}
 	if err := history.WriteJSON(dir, history.VerdictFile, v); err != nil {
 		return Verdict{}, fmt.Errorf("check: %w", err)
 	}
 	return v, nil
+}
+
+// judge runs the checker. Noise comes last among the examples, so that it hides no violation.
+func (c checker) judge(e *evidence) Result {
+	r := &result{Result: Result{Name: c.name, Promise: c.promise, Says: c.says}}
+	c.run(e, r)
+	if r.Skipped > 0 {
+		r.noise(example("%d not judged, for lack of clock bounds", r.Skipped))
+	}
+	for _, x := range r.noisy {
+		r.addExample(x)
+	}
+	if len(r.noisy) > 0 && r.violations == 0 && r.unknown == 0 {
+		r.Noise = r.noisy[0].Says
+	}
+	r.Status = r.status()
+	r.setFigure("found", r.violations)
+	return r.Result
 }
 
 // checkers returns the checkers that apply to the run.

@@ -1,5 +1,7 @@
 package check
 
+import "strings"
+
 // Status is the outcome of a check, or of a whole run.
 type Status string
 
@@ -16,6 +18,22 @@ type Verdict struct {
 	Figures map[string]int64 `json:"figures"` // listed in the package comment
 }
 
+// Noise reports whether nothing but noise kept the run from passing, and describes it in one line.
+// Only such a run may be repeated.
+func (v Verdict) Noise() (why string, noisy bool) {
+	var reasons []string
+	for _, c := range v.Checks {
+		if c.Status == Valid {
+			continue
+		}
+		if c.Noise == "" {
+			return "", false
+		}
+		reasons = append(reasons, c.Name+": "+strings.ReplaceAll(c.Noise, "\n", " "))
+	}
+	return strings.Join(reasons, "; "), len(reasons) > 0
+}
+
 // Result is what one checker found.
 type Result struct {
 	Name     string           `json:"name"`    // such as over-admission
@@ -24,6 +42,7 @@ type Result struct {
 	Status   Status           `json:"status"`
 	Checked  int64            `json:"checked"`            // how many items it examined; 0 is never valid
 	Skipped  int64            `json:"skipped,omitempty"`  // how many items it could not judge, for lack of clock bounds
+	Noise    string           `json:"noise,omitempty"`    // why it is unknown, if another run may decide it
 	Examples []Example        `json:"examples,omitempty"` // the first findings
 	Figures  map[string]int64 `json:"figures,omitempty"`
 }

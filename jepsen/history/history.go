@@ -100,6 +100,15 @@ type Run struct {
 	Recovery      bool  `json:"recovery,omitempty"`         // the cluster was recovered or restored
 
 	Proxy *Proxy `json:"proxy,omitempty"` // nil: no client was behind limitd proxy
+
+	Stalls    []Stall  `json:"stalls,omitempty"`
+	Undecided []string `json:"undecided,omitempty"` // faults that could not show what they are for
+}
+
+// Stall is an interval of the run's time, in ns, in which the test machine did not keep up.
+type Stall struct {
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
 }
 
 // Proxy is what limitd proxy did in a run.

@@ -123,7 +123,8 @@ type complaints struct {
 	mu  sync.Mutex
 	all []string
 
-	pending []func() error // see afterHealing
+	pending   []func() error // see afterHealing
+	undecided []string
 }
 
 // afterHealing leaves a check to Operate, which runs it when all members serve again. Operate repeats a
@@ -166,6 +167,23 @@ func (e *Env) Complaints() []string {
 	e.says.mu.Lock()
 	defer e.says.mu.Unlock()
 	return slices.Clone(e.says.all)
+}
+
+// leaveUndecided records that a fault could not show what it is for. The Env must come from As.
+func (e *Env) leaveUndecided(why string) {
+	e.says.mu.Lock()
+	defer e.says.mu.Unlock()
+	e.says.undecided = append(e.says.undecided, e.name+": "+why)
+}
+
+// Undecided lists the faults that could not show what they are for. A run with one does not pass.
+func (e *Env) Undecided() []string {
+	if e.says == nil {
+		return nil
+	}
+	e.says.mu.Lock()
+	defer e.says.mu.Unlock()
+	return slices.Clone(e.says.undecided)
 }
 
 // during notes a fault in the history for as long as act takes.

@@ -54,7 +54,7 @@ func (e *Env) judgeFlood(user, key string, f *workload.Flood) error {
 	fmt.Printf("overload by %s: %v; the counter is %d\n", user, f, count)
 	least, most := f.Done.Load(), f.Done.Load()+f.InDoubt.Load()
 	if least+f.Refused.Load() == 0 {
-		fmt.Printf("INCONCLUSIVE: jepsen overload by %s: no call was answered\n", user)
+		e.leaveUndecided("no call of the flood by " + user + " was answered")
 	}
 	if user == workload.AsyncFloodUser {
 		least = 0 // a change of leader may have lost calls

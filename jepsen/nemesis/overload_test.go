@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"limitd/jepsen/workload"
 )
 
 // Both floods must not count too much, and only the asynchronous one may count too little.
@@ -37,6 +39,17 @@ func TestAnUnreadableFloodCounterFailsTheRun(t *testing.T) {
 		}
 		if err := e.Operate(); !strings.Contains(fmt.Sprint(err), "cannot read the counter") {
 			t.Errorf("Operate returned %v", err)
+		}
+	})
+}
+
+func TestAFloodWithoutAnswersDecidesNothing(t *testing.T) {
+	inBubble(t, "overload", func(t *testing.T, _ context.Context) {
+		e, _ := newEnv(t, 3, 0)
+		var f workload.Flood
+		f.InDoubt.Store(6400)
+		if err := e.As("overload", e.Rand).judgeFlood(workload.FloodUser, "k", &f); err != nil || len(e.Undecided()) != 1 {
+			t.Errorf("undecided: %q, error %v", e.Undecided(), err)
 		}
 	})
 }

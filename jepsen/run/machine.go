@@ -10,11 +10,13 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"limitd/jepsen/history"
 )
 
 // A machine that has no time for the nodes looks like nodes that do not answer. So it is
-// watched too: while a sync of a few bytes, or a timer, is late by more than that, no
-// node counts as healthy. On a machine that is not overloaded it never is.
+// watched too: a sync of a few bytes, or a timer, that is later than this is a stall.
+// Package check decides what a stall excuses.
 const (
 	syncLate  = 150 * time.Millisecond // half a heartbeat timeout
 	timerLate = 100 * time.Millisecond
@@ -30,10 +32,13 @@ const (
 
 // machine tells whether the machine keeps up.
 type machine struct {
-	mu      sync.Mutex
-	syncing time.Time // since when the sync under way has run; zero: there is none
-	until   time.Time // a timer was late, or a sync, until then
-	late    time.Duration
+	mu     sync.Mutex
+	stalls []stall
+}
+
+type stall struct {
+	ended  time.Time
+	length time.Duration
 }
 
 // mountProbe makes a disk as the nodes have theirs: an ext4 in a file. It goes with the
@@ -71,9 +76,6 @@ func (m *machine) watch(o Options) (end func() error, err error) {
 	go func() { ended <- errors.Join(m.probe(ctx, f), f.Close()) }()
 	return func() error {
 		stop()
-		if late := m.behind(); late > 0 {
-			fmt.Printf("INCONCLUSIVE: jepsen availability: not checked for %.1f s, in which the machine did not keep up\n", late.Seconds())
-		}
 		return <-ended
 	}, nil
 }
@@ -87,18 +89,13 @@ func (m *machine) probe(ctx context.Context, f *os.File) error {
 		case <-time.After(probing):
 		}
 		m.note(time.Since(due), timerLate)
-		m.mu.Lock()
-		m.syncing = time.Now()
-		m.mu.Unlock()
+		began := time.Now()
 		_, err := f.WriteAt([]byte("probe"), 0)
 		if err == nil {
 			err = f.Sync()
 		}
-		m.mu.Lock()
-		took := time.Since(m.syncing)
-		m.syncing = time.Time{}
-		m.mu.Unlock()
-		if m.note(took, syncLate); err != nil {
+		m.note(time.Since(began), syncLate)
+		if err != nil {
 			return err
 		}
 	}
@@ -122,21 +119,28 @@ func (m *machine) note(by, most time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if by > most {
-		m.late += by
-		m.until = time.Now().Add(2 * looking) // so that it is seen
+		m.stalls = append(m.stalls, stall{time.Now(), by})
 	}
 }
 
-// keepsUp says that nothing is late now.
-func (m *machine) keepsUp() bool {
+// stallsUntil returns the stalls in the time of the run, whose clock now reads now.
+func (m *machine) stallsUntil(now int64) (all []history.Stall) {
+	start := time.Now().Add(-time.Duration(now))
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return time.Now().After(m.until) && (m.syncing.IsZero() || time.Since(m.syncing) < syncLate)
+	for _, s := range m.stalls {
+		to := s.ended.Sub(start)
+		all = append(all, history.Stall{From: int64(to - s.length), To: int64(to)})
+	}
+	return all
 }
 
 // behind is how long the machine did not keep up, in all.
-func (m *machine) behind() time.Duration {
+func (m *machine) behind() (total time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.late
+	for _, s := range m.stalls {
+		total += s.length
+	}
+	return total
 }

@@ -153,6 +153,8 @@ func Run(o Options) (err error) {
 	}
 	meta.Members, meta.Duration = r.env.Roster.List(), r.rec.Now()
 	meta.Unsettled = append(meta.Unsettled, r.stopAll()...)
+	meta.Stalls = r.machine.stallsUntil(r.rec.Now())
+	meta.Undecided = r.env.Undecided()
 	return errors.Join(err, r.rec.Close(), history.WriteJSON(o.Dir, history.RunFile, meta))
 }
 

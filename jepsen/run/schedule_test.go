@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"slices"
 	"testing"
-	"time"
 
 	"limitd/jepsen/nemesis"
 )
@@ -77,25 +76,5 @@ func TestSomePausesAreLong(t *testing.T) {
 	}
 	if long < 70 || long > 130 {
 		t.Errorf("%d of 400 are long", long)
-	}
-}
-
-func TestOneLateTimerMakesTheMachineLateForAMoment(t *testing.T) {
-	var m machine
-	m.note(timerLate/2, timerLate)
-	if !m.keepsUp() || m.behind() != 0 {
-		t.Error("late, though nothing was")
-	}
-	m.note(time.Second, timerLate)
-	if m.keepsUp() || m.behind() != time.Second {
-		t.Errorf("it keeps up, %v behind", m.behind())
-	}
-	m.until = time.Now().Add(-time.Millisecond)
-	if !m.keepsUp() {
-		t.Error("late for ever")
-	}
-	m.syncing = time.Now().Add(-time.Second)
-	if m.keepsUp() {
-		t.Error("a sync that does not end is none that is late")
 	}
 }

@@ -52,7 +52,7 @@ func ciVerb(args []string) (int, error) {
 
 // ciRun makes one run and prints its log.
 func ciRun(dir, binary, profile, store string, seed uint64) (code int, err error) {
-	code, err = child(dir, "run", "-dir", dir, "-binary", binary, "-profile", profile, "-log-store", store, "-seed", fmt.Sprint(seed))
+	code, err = decidedRun(dir, profile, "-binary", binary, "-log-store", store, "-seed", fmt.Sprint(seed))
 	if err != nil {
 		return unknown, err
 	}

@@ -188,9 +188,6 @@ func checkVerb(args []string) (int, error) {
 func show(v check.Verdict) {
 	for _, c := range v.Checks {
 		fmt.Printf("%-20s %-8s %8d checked  %s\n", c.Name, c.Status, c.Checked, c.Says)
-		if c.Skipped > 0 {
-			fmt.Printf("INCONCLUSIVE: jepsen %s: %d not judged, for lack of clock bounds\n", c.Name, c.Skipped)
-		}
 		for i, e := range c.Examples {
 			if i < 3 {
 				fmt.Printf("    %s\n", e.Says)

@@ -208,10 +208,11 @@ func (d defect) run(dir, binary string, seed int) (check.Verdict, error) {
 	if strings.HasPrefix(d.checks[0], "recovery-") {
 		profile = "ci-recovery"
 	}
-	args := []string{"run", "-dir", dir, "-binary", binary, "-profile", profile, "-seed", fmt.Sprint(seed), "-nemesis", d.nemesis, "-time", d.time.String()}
-	if _, err := child(dir, args...); err != nil {
+	args := []string{"-binary", binary, "-seed", fmt.Sprint(seed), "-nemesis", d.nemesis, "-time", d.time.String()}
+	if _, err := decidedRun(dir, profile, args...); err != nil {
 		return check.Verdict{}, err
 	}
+	showSkipped(dir)
 	var v check.Verdict
 	if err := history.ReadJSON(dir, history.VerdictFile, &v); err != nil {
 		log, _ := os.ReadFile(filepath.Join(dir, "run.log"))

@@ -115,11 +115,12 @@ func modeOf(lacks error) string {
 
 // soakOne makes one run, as a process of its own, and reads what came of it.
 func soakOne(dir, binary string, older, o run.Options, each time.Duration) (int, history.SoakRun, error) {
-	code, err := child(dir, "run", "-dir", dir, "-binary", binary, "-previous", older.Previous, "-from", older.From, "-profile", o.Profile,
+	code, err := decidedRun(dir, o.Profile, "-binary", binary, "-previous", older.Previous, "-from", older.From,
 		"-seed", fmt.Sprint(o.Seed), "-nodes", fmt.Sprint(o.Nodes), fmt.Sprint("-tls=", o.TLS), "-time", each.String())
 	if err != nil {
 		return unknown, history.SoakRun{}, err
 	}
+	showSkipped(dir)
 	e, err := run.Entry(dir)
 	if err != nil { // the run did not come to an end: that is a failure, and is kept
 		return unknown, history.SoakRun{Seed: o.Seed, Nodes: o.Nodes, Profile: o.Profile, Verdict: "unknown", Failed: []string{err.Error()}}, nil
