@@ -75,9 +75,10 @@ func parsePackage(t *testing.T, fset *token.FileSet, dir string, patched map[str
 	return files
 }
 
-// compiledPackages imports the packages of the server and of limitd shard from the build cache.
+// compiledPackages imports the packages of the server, the mirror and limitd shard from the build cache.
 func compiledPackages(t *testing.T, fset *token.FileSet) types.Importer {
-	list := exec.Command("go", "list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}", "limitd/internal/server", "limitd/internal/cli/shardctl")
+	list := exec.Command("go", "list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}",
+		"limitd/internal/server", "limitd/internal/proxy/mirror", "limitd/internal/cli/shardctl")
 	list.Stderr = t.Output()
 	out, err := list.Output()
 	must(t, err)
