@@ -23,6 +23,11 @@ type mixLedger struct {
 	purges  int
 	ended   int // the total of February under rule monthly
 	tickets map[string]bool
+
+	stored      bool // rule bill has a total
+	gone        bool // one has been purged
+	monthStored bool // rule monthly has had a total, in any month
+	monthGone   bool // one has been purged
 }
 
 type billedCall struct {
@@ -88,6 +93,8 @@ func (m *mix) bill() {
 			}
 		}
 		l.used, l.total, l.charged = l.used+call.cost, l.total+call.cost, l.charged+call.cost
+		l.stored = true
+		l.monthStored = true
 	}
 	m.checkLedger()
 }
@@ -128,17 +135,22 @@ func (m *mix) correct() {
 		if field(m.do(scriptUsers["support"], "RL.PURGE", "abilled", "user=ann", "CONFIRM", "yes"), "removed") == 1 {
 			l.total, l.charged, l.used, l.purges = 0, 0, 0, l.purges+1
 			l.ended = 0
+			l.gone = l.gone || l.stored
+			l.monthGone = l.monthStored
+			l.stored = false
 			m.seen["purged"]++
 		}
 	} else {
 		units := oneOf(m, -3, -1, 2, 5)
 		id := fmt.Sprint("ticket", units, "-", m.rnd.IntN(3))
 		adjusted := field(m.do(scriptUsers["helpdesk"], "RL.ADJUST", "abilled", "bill", "user=ann", "UNITS", strconv.Itoa(units), "ID", id), "adjusted") == 1
-		if want := !l.tickets[id] && l.total+units >= 0 && !m.down && !m.lowDisk.Load(); adjusted != want {
+		purged := l.gone && !l.stored
+		if want := !purged && !l.tickets[id] && l.total+units >= 0 && !m.down && !m.lowDisk.Load(); adjusted != want {
 			m.failf("adjusted: %v, want %v", adjusted, want)
 		}
 		if adjusted {
 			l.total, l.tickets[id] = l.total+units, true
+			l.stored = true
 			m.seen["adjusted"]++
 		}
 	}
@@ -151,7 +163,18 @@ func (m *mix) export() {
 	helpdesk := scriptUsers["helpdesk"]
 	if m.rnd.IntN(2) == 0 {
 		reply := m.do(helpdesk, "RL.ADJUST", "abilled", "monthly", "user=ann", "UNITS", "7", "ID", fmt.Sprint("late", len(m.log)), "PERIOD", "2027-02-10")
-		l.ended += 7 * oneIf(field(reply, "adjusted") == 1)
+		adjusted := field(reply, "adjusted") == 1
+		refused := strings.Contains(strings.Join(reply, " "), "may have been purged")
+		if adjusted && l.monthGone {
+			m.failf("an adjustment has created a total from before a purge")
+		}
+		if refused && !l.monthGone {
+			m.failf("an adjustment was refused, although no total has been purged")
+		}
+		m.seen["adjustment of a purged total"] += oneIf(refused)
+		m.seen["adjustment of a purged total at full memory"] += oneIf(refused && m.full)
+		l.ended += 7 * oneIf(adjusted)
+		l.monthStored = l.monthStored || adjusted
 	}
 	rows := m.do(helpdesk, "RL.USAGE", "abilled", "ENDED", "yes", "COUNT", "10000")
 	if m.down {

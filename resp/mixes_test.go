@@ -52,7 +52,7 @@ func TestMixesOfFeatures(t *testing.T) {
 	}
 	for _, situation := range []string{
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
-		"exported beside an open period", "export refused",
+		"exported beside an open period", "export refused", "adjustment of a purged total", "adjustment of a purged total at full memory",
 		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst", "found a denied key",
 		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "copied in a pause", "resumed", "admitted regionally",
 		"charged on expiry", "charged on expiry at full memory", "charged on expiry after an edit", "job committed late",

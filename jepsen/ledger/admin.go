@@ -145,13 +145,21 @@ func (r *run) adjust() {
 		rows = slices.DeleteFunc(slices.Clone(t.periods), func(p period) bool { return !stored(p) })
 	}
 	p := r.do("%s", command)
+	if p.failed("ERR the total of that day may have") {
+		missing := slices.DeleteFunc(slices.Clone(rows), stored)
+		if !slices.ContainsFunc(missing, func(p period) bool { return r.mayHaveGone(t, c, p, at) }) {
+			r.fail(Retention, "the adjustment was refused, although no total of its period can have gone")
+		}
+		r.coverIf(slices.ContainsFunc(missing, func(p period) bool { return a.goneAt(p, at) }), "adjustment of a total that has gone")
+		return
+	}
 	r.learnPeriods(rule, c, rows, at, byAdjustment)
 	defer clear(a.chosen)
 	rows = slices.DeleteFunc(rows, func(p period) bool {
 		if stored(p) {
 			return false
 		}
-		return a.expiredAt(p, at) || r.expiredUntil(t).After(a.window(p, t.cycleOf(c), at).end)
+		return a.goneAt(p, at) || r.expiredUntil(t).After(a.window(p, t.cycleOf(c), at).end)
 	})
 	if len(rows) == 0 {
 		r.cover("adjustment of a period that is not kept")
@@ -188,6 +196,24 @@ func (r *run) adjust() {
 	r.adjustments = append(r.adjustments, adjustment{command, r.now.Add(t.keep + 30*oneDay - time.Minute)})
 }
 
+// mayHaveGone reports whether the manual lets the cluster refuse to create the total that has a moment.
+func (r *run) mayHaveGone(t terms, c caller, p period, at time.Time) bool {
+	purged := func(at time.Time) bool {
+		return at.Before(r.purged[accountKey{terms: t.name}]) || at.Before(r.purged[accountKey{terms: t.name, key: c.key()}])
+	}
+	if purged(at) {
+		return true
+	}
+	if hasBillingDay := t.anchored || t.dated; p == daily || !hasBillingDay {
+		return false
+	}
+	o := r.account(t, c).opening(p, t.cycleOf(c), at, byAdjustment)
+	o.now = r.now
+	return slices.ContainsFunc(append(o.windows(), o.regular()), func(w window) bool {
+		return purged(w.start) || (!w.has(r.now) && w.start.Before(r.expiredUntil(t)))
+	})
+}
+
 // purge erases a caller, a rule, or the totals before a date. Some purges only ask.
 func (r *run) purge() {
 	rule, c, _ := r.target()
@@ -217,9 +243,16 @@ func (r *run) purge() {
 			continue
 		}
 		r.dropped = append(r.dropped, a.dropTotals(ended)...)
+		if !oneKey {
+			key.key = ""
+		}
 		for _, t := range a.past {
-			if ended(t) {
-				t.purged, t.unlisted = true, false
+			if !ended(t) {
+				continue
+			}
+			t.purged, t.unlisted = true, false
+			if t.end.After(r.purged[key]) {
+				r.purged[key] = t.end
 			}
 		}
 		if before == never {

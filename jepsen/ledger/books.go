@@ -17,6 +17,7 @@ type account struct {
 	held     []*hold
 
 	past   []*total          // no longer kept, or unlisted
+	gone   []*total          // expired or purged; like an invoice, this outlasts the caller's erasure
 	chosen map[period]window // that the present command has opened
 
 	marked time.Time // of the last share that was raised in a period without a total
@@ -102,6 +103,7 @@ func (a *account) dropTotals(drop func(*total) bool) (dropped []*total) {
 		return true
 	})
 	a.past = append(a.past, dropped...)
+	a.gone = append(a.gone, dropped...)
 	return dropped
 }
 
@@ -131,9 +133,9 @@ func (a *account) totalAt(p period, at time.Time) *total {
 	return nil
 }
 
-// expiredAt reports whether a moment had a total with units, which has expired.
-func (a *account) expiredAt(p period, at time.Time) bool {
-	return slices.ContainsFunc(a.past, func(t *total) bool { return t.period == p && t.has(at) && t.used > 0 && !t.purged })
+// goneAt reports whether a moment had a total with units, which has expired or been purged.
+func (a *account) goneAt(p period, at time.Time) bool {
+	return slices.ContainsFunc(a.gone, func(t *total) bool { return t.period == p && t.has(at) && t.used > 0 })
 }
 
 func (a *account) unlistedAt(p period, at time.Time) *total {

@@ -56,7 +56,7 @@ var kinds = []string{
 	"refund after the period's end", "refund to one period of two", "refund of an unknown ID",
 	"paid by credits", "paid by credits under a daily override", "grant repeated", "grant revoked", "grant expired",
 	"adjustment creates a total", "adjustment of a closed period", "adjustment repeated", "adjustment below 0",
-	"adjustment of a period that is not kept", "purge", "purge before a date", "reset", "flush",
+	"adjustment of a period that is not kept", "adjustment of a total that has gone", "purge", "purge before a date", "reset", "flush",
 	"bill added", "bill removed", "two limits, one bill", "bill without a limit of its period", "yearly cycle billed by month",
 	"adjustment below the credits", "refund of credits after the period's end",
 	"rollback", "keep raised", "keep lowered", "keep removed", "total past its keep", "event low", "event threshold",

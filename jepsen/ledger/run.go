@@ -65,6 +65,7 @@ type run struct {
 	adjustments []adjustment
 	rolledOut   map[string]bool
 	expired     map[string]time.Time     // by the name of the terms: expiredUntil at the last edit
+	purged      map[accountKey]time.Time // the end of the last purged period; without a key, by purges of all callers
 	lastKeep    map[string]time.Duration // likewise: the last keep before that edit
 	serial      int
 	full        bool
@@ -87,6 +88,7 @@ func Run(cfg Config) (covered map[string]int, err error) {
 	r := &run{
 		Config: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 1)), route: rand.New(rand.NewPCG(cfg.Seed, 2)),
 		accounts: map[accountKey]*account{}, expired: map[string]time.Time{}, lastKeep: map[string]time.Duration{},
+		purged:    map[accountKey]time.Time{},
 		rolledOut: map[string]bool{}, covered: map[string]int{},
 	}
 	start := time.Date(2027, time.January, 1, 9, 10, 0, 0, time.UTC).AddDate(0, 0, r.rng.IntN(400))

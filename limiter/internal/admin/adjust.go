@@ -28,8 +28,8 @@ type Adjustment struct {
 //
 //   - PERIOD selects the period in which that day ends, so under hour= give the day on which the
 //     period began. The default, and today's date, select the present period.
-//   - A missing total is created. Add the attributes for the tier and the billing day if they have
-//     changed since, or if the rule lacked keep for a while.
+//   - A missing total is created, unless it may have expired or been purged. Add the attributes for the
+//     tier and the billing day if they have changed since, or if the rule lacked keep for a while.
 func (a *Admin) Adjust(q *request.Adjust) (call.Reply, error) {
 	who, err := a.findCaller(q.Caller)
 	if err = cmp.Or(err, checkAdjustment(q)); err != nil {
@@ -51,6 +51,7 @@ func (a *Admin) Adjust(q *request.Adjust) (call.Reply, error) {
 	}
 	change.Periods = a.rules.Bill(a.rules.LookUp(who.rule, who.key, profile)).Periods
 	change.HasStartDay = profile.Day != 0
+	change.Sharing = a.documents.Current().Budgets[who.rule.Budget]
 	totals, keptUntil, err := a.ledger.Adjust(&change)
 	if err != nil {
 		return call.Reply{}, err

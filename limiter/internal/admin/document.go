@@ -49,6 +49,9 @@ func (a *Admin) replaceDocument(text []byte, prepared *policy.Compiled, v docume
 	if err := a.changeKeep(before.Retention(), doc.Retention()); err != nil {
 		return call.Reply{}, err
 	}
+	if err := a.leaveBudgets(before.Document, doc.Document); err != nil {
+		return call.Reply{}, err
+	}
 	a.extendTotals(before.Document, doc.Document)
 	e := event.Event{Type: event.Policy, Value: v.Version, User: v.User, Note: v.Message, Detail: fmt.Sprint("version ", v.Version)}
 	if v.RollbackOf > 0 {
@@ -64,6 +67,21 @@ func (a *Admin) changeKeep(had, has map[string]int64) error {
 	for _, scope := range slices.Sorted(maps.Keys(either)) {
 		if err := a.ledger.ChangeKeep([]byte(scope), had[scope], has[scope]); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// leaveBudgets tells the ledger of each rule that is no longer in its budget.
+func (a *Admin) leaveBudgets(before, after *policy.Document) error {
+	for _, budget := range slices.Sorted(maps.Keys(before.Budgets)) {
+		for _, rule := range before.Budgets[budget] {
+			if next := after.RuleOf(rule.OwnScope); next != nil && next.Budget == budget {
+				continue
+			}
+			if err := a.ledger.LeaveBudget(rule); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

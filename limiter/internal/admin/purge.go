@@ -96,7 +96,8 @@ func (a *Admin) purgeStep(q *request.Purge, erasure event.Erasure) (Purged, erro
 	selection, cursor := erasure.Selection, q.Cursor&^announced
 	p := Purged{Removed: q.Remove, Budgets: selection.Budgets, Warning: selection.Unknown}
 	if cursor < ledger.PurgeCursors {
-		counts, next, err := a.ledger.PurgeStep(ledger.Purge{Selects: selection.Selects, Remove: q.Remove, Before: a.purgeBefore(q)}, cursor)
+		purge := ledger.Purge{Selects: selection.Selects, ByCaller: selection.Caller != "", Remove: q.Remove, Before: a.purgeBefore(q)}
+		counts, next, err := a.ledger.PurgeStep(purge, cursor)
 		p.Cursor = next
 		p.Counters = counts.Counters
 		p.Totals = counts.Totals

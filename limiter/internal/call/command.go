@@ -95,7 +95,7 @@ var commands = map[string]*CommandInfo{
 	request.NamePolicyHistory: {Since: fsm.VersionTxn, ReadOnly: true, document: currentDocument},
 	request.NameExplain:       {Since: fsm.VersionTxn, ReadOnly: true, document: currentDocument},
 	request.NameSignal:        {Since: fsm.VersionTxn, frees: true, document: currentDocument},
-	request.NameSetCalendar:   {Since: fsm.VersionTxn, frees: true},
+	request.NameSetCalendar:   {Since: fsm.VersionTxn, frees: true, document: currentDocument},
 	request.NameGetCalendar:   {Since: fsm.VersionTxn, ReadOnly: true},
 	request.NameConfirmBackup: {Since: fsm.VersionBatches, Routine: true},
 	request.NameEvents:        {Since: fsm.VersionOperations, ReadOnly: true},

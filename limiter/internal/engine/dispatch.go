@@ -207,7 +207,7 @@ func (r *Round) administer(c *call.Call, q request.Request) (call.Reply, error) 
 	case *request.Signal:
 		return a.Signal(q)
 	case *request.SetCalendar:
-		return a.SetCalendar(q, r.inExec), nil
+		return a.SetCalendar(q, r.inExec)
 	case *request.GetCalendar:
 		return data.Int(r.tx.Offset / 1e6), nil
 	case *request.ConfirmBackup:

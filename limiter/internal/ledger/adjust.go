@@ -24,6 +24,7 @@ type Adjustment struct {
 
 	Periods     []record.BilledLimit // that a charge of the caller would be posted to
 	HasStartDay bool                 // the caller's billing day is known
+	Sharing     []*policy.Rule       // the rules of its budget
 }
 
 func (l *Ledger) adjustmentIDKey(q *Adjustment) txn.Key {
@@ -106,6 +107,7 @@ func (l *Ledger) totalsToAdjust(q *Adjustment) ([]adjusted, error) {
 	case q.Rule.Keep == 0:
 		return nil, fmt.Errorf(`rule %s has no totals to adjust; it needs keep, such as keep = "400d"`, q.Rule.Name)
 	}
+	gone := l.horizonOf(q)
 	for _, period := range q.Periods {
 		if slices.ContainsFunc(own, func(t adjusted) bool { return counter.Same(t.limit, period.Limit) }) {
 			continue
@@ -113,12 +115,17 @@ func (l *Ledger) totalsToAdjust(q *Adjustment) ([]adjusted, error) {
 		if period.Cyclic() && q.Rule.Anchor != "" && !q.HasStartDay {
 			return nil, fmt.Errorf("this caller has no total on that day, and their billing day is not known; add the attribute %s", q.Rule.Anchor)
 		}
-		t, err := l.newTotal(q, &period.Limit, under(stored, period.Ident()))
+		at, err := l.momentOf(q.Day, period.Ident())
 		if err != nil {
 			return nil, err
 		}
-		if t.End <= l.expiredUntil(q.Rule) { // a day may have expired before its month
+		neighbours := slices.Concat(under(stored, period.Ident()), l.expiredPeriods(q.Key, &period.Limit, gone))
+		t := l.newTotal(q.Key, &period.Limit, at, neighbours)
+		if t.End <= gone.expired { // a day may have expired before its month
 			continue
+		}
+		if err := l.checkNotGone(&t, &period.Limit, at, gone); err != nil {
+			return nil, err
 		}
 		t.MarksOnly = false
 		if trial := q.Rule.Budget != "" && !q.Rule.Enforces(q.Key); !t.Stored() || !trial { // a trial leaves the quota's limit
@@ -128,7 +135,7 @@ func (l *Ledger) totalsToAdjust(q *Adjustment) ([]adjusted, error) {
 	}
 	if own == nil {
 		return nil, fmt.Errorf("the totals of that day are no longer kept; rule %s has keep = %q, and keeps the periods that ended after %s",
-			q.Rule.Name, algo.FormatDuration(q.Rule.Keep), state.DateOf(l.expiredUntil(q.Rule)).Format(time.RFC3339))
+			q.Rule.Name, algo.FormatDuration(q.Rule.Keep), state.DateOf(gone.expired).Format(time.RFC3339))
 	}
 	return own, nil
 }
@@ -167,23 +174,22 @@ func (l *Ledger) momentOf(day string, limit []byte) (int64, error) {
 	return min(last, now), err
 }
 
-// newTotal returns an empty total for a day on which a key has none. It overlaps no other period.
-func (l *Ledger) newTotal(q *Adjustment, limit *algo.Limit, neighbours []Total) (Total, error) {
-	at, err := l.momentOf(q.Day, limit.Ident())
-	open := l.Open(q.Key, limit)
-	if err != nil || at >= open.Start {
-		return open, err
+// newTotal returns an empty total for a date on which a key has none. It overlaps no other period.
+func (l *Ledger) newTotal(key []byte, limit *algo.Limit, at int64, neighbours []Total) Total {
+	open := l.Open(key, limit)
+	if at >= open.Start {
+		return open
 	}
 	start, end, _ := limit.CalendarWindow(at)
 	for _, other := range append(neighbours, open) {
 		switch {
-		case other.Contains(at): // it has only a mark
-			return other, nil
+		case other.Contains(at): // it has only a mark, or has expired
+			return other
 		case other.End <= at:
 			start = max(start, other.End)
 		default:
 			end = min(end, other.Start)
 		}
 	}
-	return Total{Total: record.Total{Start: start, End: end, Tentative: true}}, nil
+	return Total{Total: record.Total{Start: start, End: end, Tentative: true}}
 }

@@ -31,6 +31,7 @@
 //     paid for no more than that.
 //   - The periods of one limit never overlap. Those of a billing cycle follow from the last total,
 //     not from the counter, which a reset removes.
+//   - An adjustment does not create a total that may have expired or been purged.
 //   - A unit is paid by the allowance or by a grant, never by both. The counter holds only what the
 //     allowance paid for and what was forced past both.
 //   - A record that exists can always be written, so only a new total or grant can lack room.

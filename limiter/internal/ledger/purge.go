@@ -3,9 +3,11 @@ package ledger
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 
 	"limitd/algo"
+	"limitd/internal/policy"
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
 	"limitd/limiter/internal/state"
@@ -14,11 +16,13 @@ import (
 // Purge selects records to remove. It runs in bounded steps.
 //
 // A purged charge cannot be refunded. A purge also forgets when the caller's periods ended. If
-// their billing day has changed, the next period can overlap a purged one, or be short.
+// their billing day has changed, the next period can overlap a purged one, or be short. It remembers
+// only how far the removed totals reached, so that no adjustment creates them again.
 type Purge struct {
-	Selects func(key []byte) bool
-	Before  int64 // a date; if it is not 0, only the totals that had ended by then are selected
-	Remove  bool  // false: only count
+	Selects  func(key []byte) bool
+	ByCaller bool  // Selects looks at attributes, not only at the scope
+	Before   int64 // a date; if it is not 0, only the totals that had ended by then are selected
+	Remove   bool  // false: only count
 }
 
 // Purged counts what a step has selected.
@@ -127,6 +131,11 @@ func (p *purger) visit(k txn.Key) error {
 	if !p.Remove {
 		return nil
 	}
+	if k.NS == record.TotalSpace {
+		if err := p.rememberTotals(k, subkeys); err != nil {
+			return err
+		}
+	}
 	for _, subkey := range subkeys {
 		if err := p.tx.Remove(k, subkey); err != nil {
 			return err
@@ -139,6 +148,29 @@ func (p *purger) visit(k txn.Key) error {
 		}
 	}
 	return nil
+}
+
+// rememberTotals notes the end of the last total among the records that are about to be removed.
+func (p *purger) rememberTotals(k txn.Key, subkeys [][]byte) error {
+	until := int64(math.MinInt64)
+	for _, subkey := range subkeys {
+		period, isPeriod := record.DecodePeriod(subkey)
+		if !isPeriod {
+			continue
+		}
+		if period.Kind == record.OfLastPeriod && period.End > p.tx.Date() { // its total cannot have expired
+			continue
+		}
+		value, _, _ := p.tx.Get(k, subkey)
+		if t, _ := record.DecodeTotal(value); !t.MarksOnly {
+			until = max(until, period.End)
+		}
+	}
+	scope := policy.ScopeOf(k.Name)
+	if p.ByCaller {
+		return p.notePurged(record.PurgedCallerKey(scope, k.Name), until)
+	}
+	return p.notePurged(record.PurgedScopeKey(scope), until)
 }
 
 func (p *purger) selectEach(k txn.Key, selects func(subkey []byte, v txn.Value) bool) (subkeys [][]byte) {

@@ -12,6 +12,7 @@
 package record
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -53,7 +54,7 @@ var (
 	FunctionSubkey        = []byte{234} // SystemSpace: Callable
 	ReceiptSubkey         = []byte{249} // SystemSpace: Receipt
 	ReportedSubkey        = []byte{250} // SystemSpace: Reported
-	RetentionSubkey       = []byte{232} // SystemSpace: Retention, under the scope of a rule or budget
+	RetentionSubkey       = []byte{232} // SystemSpace: Retention, under the scope of a rule or budget, or a key of purges
 	BackupSubkey          = []byte{237} // SystemSpace: Backup, under the empty key
 
 	// LastingProfileSubkey is that of a Profile in TotalSpace. It ends in the varint 0, so that
@@ -144,6 +145,16 @@ func IDOfGrant(subkey []byte) string { return string(subkey[1:]) }
 // UsedIDKey is the key of a [UsedID]. All keys of a rule share their IDs. No rule's key begins like it.
 func UsedIDKey(key []byte, id string) []byte {
 	return slices.Concat([]byte{0xff}, policy.ScopeOf(key), []byte(id))
+}
+
+// PurgedScopeKey is the key of the [Retention] that the purges of all callers leave in a scope.
+func PurgedScopeKey(scope []byte) []byte { return slices.Concat(scope, []byte{0}) }
+
+// PurgedCallerKey is PurgedScopeKey for the purges of the caller with a counter's key. It has only 16 bits
+// of a hash, so that it does not name an erased caller, and a scope has a bounded number of them.
+func PurgedCallerKey(scope, key []byte) []byte {
+	sum := sha256.Sum256(key[len(policy.ScopeOf(key)):])
+	return append(PurgedScopeKey(scope), sum[:2]...)
 }
 
 // PeriodKind says what a [Total] is stored for. It is the first byte of the subkey.

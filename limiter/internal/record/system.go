@@ -52,7 +52,8 @@ func DecodeBackup(b []byte) (Backup, error) {
 	return x, in.done("time of the last backup")
 }
 
-// Retention is what remains of the earlier values of a rule's keep.
+// Retention is what remains of the earlier values of a rule's keep. Under [PurgedScopeKey] and
+// [PurgedCallerKey], Expired is instead the date on which the last purged period ends.
 type Retention struct {
 	Expired int64 // the total of a period that ended by this cluster time may have expired
 	Removed int64 // the last keep, while the rule has none
