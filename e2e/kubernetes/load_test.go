@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/testutil/timing"
 )
 
 const (
@@ -40,7 +42,7 @@ type caller struct {
 	sinceFailure int   // replies
 	acked        int
 	last         time.Time     // of the last reply
-	gap          time.Duration // the longest since the last check
+	gaps         []timing.Span // between the replies since the last check
 	lastError    error
 	rewindTo     int64 // the count may fall once, as far as this; negative: it may not
 	faults       []string
@@ -92,7 +94,7 @@ func (c *caller) record(reply []int64, err error) {
 	if c.sinceFailure >= settled {
 		c.unknown = 0
 	}
-	c.gap = max(c.gap, time.Since(c.last))
+	c.gaps = append(c.gaps, timing.Since(c.last))
 	c.last = time.Now()
 }
 
@@ -155,12 +157,11 @@ func (l *load) check(step string, limit time.Duration) {
 		for _, fault := range c.faults {
 			t.Errorf("%s: %s caller: %s", step, c.key, fault)
 		}
-		if c.gap > limit {
-			t.Errorf("%s: the %s caller had no admission for %v; the last error was: %v", step, c.key, c.gap, c.lastError)
-		}
-		gap = max(gap, c.gap)
+		what := fmt.Sprintf("%s: the %s caller's times without an admission (last error: %v)", step, c.key, c.lastError)
+		timing.Machine().CheckLatency(t, what, timing.Bound{Over: limit}, c.gaps...)
+		gap = max(gap, timing.Percentile(c.gaps, 100))
 		acked += c.acked
-		c.gap, c.faults, c.rewindTo = 0, nil, -1
+		c.gaps, c.faults, c.rewindTo = nil, nil, -1
 		c.Unlock()
 	}
 	t.Logf("%s: the longest gap was %.2f s, with %d calls so far", step, gap.Seconds(), acked)

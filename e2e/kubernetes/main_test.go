@@ -20,6 +20,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/timing"
 )
 
 const (
@@ -49,7 +50,11 @@ func TestMain(m *testing.M) {
 		}
 		err = runOnHost()
 	case "sandbox":
-		if err = startCluster(); err == nil {
+		err = startCluster()
+		if err == nil {
+			_, err = timing.Watch("/run") // in memory, as the pods' data is
+		}
+		if err == nil {
 			os.Exit(max(m.Run(), reportUnusedCommands()))
 		}
 	default:
@@ -136,6 +141,7 @@ func sandboxEnv() []string {
 		roleEnv + "=sandbox",
 		stateEnv + "=" + state(),
 		toolsEnv + "=" + tool(""),
+		testenv.RerunsEnv + "=" + os.Getenv(testenv.RerunsEnv),
 		"HOME=" + state(),
 		"TMPDIR=" + state(),
 		"KUBECONFIG=" + state("kubeconfig"),

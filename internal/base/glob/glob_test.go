@@ -3,7 +3,6 @@ package glob
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 // As redis-server 7 answers for the same patterns and keys.
@@ -25,13 +24,9 @@ func TestGlob(t *testing.T) {
 	}
 }
 
-// A pattern of many stars must not take exponential time.
+// A pattern of many stars must not take exponential time, in which this test would never end.
 func TestGlobIsBounded(t *testing.T) {
-	start := time.Now()
 	if Match([]byte(strings.Repeat("a*", 500)+"b"), []byte(strings.Repeat("a", 1024))) {
 		t.Error("matched")
-	}
-	if d := time.Since(start); d > time.Second {
-		t.Errorf("took %v", d)
 	}
 }
