@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -95,6 +96,40 @@ func TestScenarioFollowerDiskStalls(t *testing.T) {
 		thaw()
 		time.Sleep(2 * time.Second)
 		tr.endUndisturbed()
+		sc.expectTerm(term)
+	})
+}
+
+// No other leader would be faster, so the leader stays, however long that lasts.
+func TestScenarioAllDisksAreSlow(t *testing.T) {
+	simulateCluster(t, 3, func(sc *scenario) {
+		const callsPerSecond = 80
+		length := 10 * time.Minute
+		if testing.Short() {
+			length = time.Minute
+		}
+		term := sc.term()
+		var heals []func()
+		for _, n := range sc.nodes {
+			heals = append(heals, n.process.SlowDisk(150*time.Millisecond, 30*time.Millisecond))
+		}
+		slow := sc.startTraffic(slices.Repeat(sc.nodes, 9)...) // each makes about three calls a second
+		for end := time.Now().Add(length); time.Now().Before(end) && !sc.Failed(); {
+			time.Sleep(time.Second)
+			sc.expectTerm(term)
+		}
+		for _, heal := range heals {
+			heal()
+		}
+		slow.endUndisturbed()
+		if want := int64(length.Seconds()) * callsPerSecond; slow.admitted < want {
+			sc.Errorf("%d calls were admitted, want at least %d", slow.admitted, want)
+		}
+
+		healed := sc.startTraffic(sc.nodes...)
+		time.Sleep(10 * time.Second)
+		healed.endUndisturbed()
+		sc.expectWithin("the slowest call after healing", healed.slowest, 20*time.Millisecond)
 		sc.expectTerm(term)
 	})
 }

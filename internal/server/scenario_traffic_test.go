@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	trafficUnits = 50_000
-	trafficLimit = "gcra:1/1h,burst=50000" // nothing is refilled during a scenario
+	trafficUnits = 100_000
+	trafficLimit = "gcra:1/1h,burst=100000" // nothing is refilled during a scenario
 
 	// A call takes about 3 ms, so with a short pause one is usually in flight when a fault begins.
 	busy    = time.Millisecond

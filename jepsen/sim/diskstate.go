@@ -11,6 +11,7 @@ type diskState struct {
 	mu    sync.Mutex
 	rng   *rand.Rand
 	slow  time.Duration // a write takes up to so long
+	least time.Duration // and this much longer
 	stall chan struct{} // closed when writes go on; nil: they do
 	err   error         // with which writes fail; nil: they succeed
 	kills int           // the process is killed at the so manyth write from now on; 0: it is not
@@ -23,7 +24,7 @@ type diskState struct {
 func (p *process) write(f func() error) error {
 	d := &p.disk
 	d.mu.Lock()
-	before, after := d.time(), d.time()
+	before, after := d.least+d.time(), d.time()
 	stall, broken := d.stall, d.err
 	die := false
 	if d.kills > 0 {
@@ -116,6 +117,7 @@ func (m *machine) fastDisk() {
 
 func (d *diskState) heal() {
 	d.set(func() {
+		d.least = 0
 		d.slow, d.kills, d.point = 0, 0, ""
 		if d.stall != nil {
 			close(d.stall)

@@ -126,6 +126,16 @@ func (p *Process) StallDisk() (thaw func()) {
 	return p.p.disk.heal
 }
 
+// SlowDisk makes each of the process's writes to its log take mean, give or take jitter.
+func (p *Process) SlowDisk(mean, jitter time.Duration) (heal func()) {
+	d := &p.p.disk
+	d.set(func() {
+		d.least = mean - jitter
+		d.slow = jitter // drawn twice for each write
+	})
+	return d.heal
+}
+
 // BreakDisk makes the process's writes to its log fail.
 func (p *Process) BreakDisk(err error) {
 	p.p.disk.set(func() { p.p.disk.err = err })
