@@ -115,6 +115,33 @@ func TestSeeds(t *testing.T) {
 			t.Errorf("the runs say too little about P10: there were no %s", name)
 		}
 	}
+	if idle := idleCheckers(sum.Counts, float64(sum.seeds)**minutes, *remote); len(idle) > 0 && !t.Failed() {
+		t.Errorf("these checkers had nothing to judge: %v", idle)
+	}
+}
+
+// idleCheckers returns the checkers that examined nothing in runs with so many minutes of faults in
+// all. Short runs, and those with only some of the regional faults, are not meant to reach every checker.
+func idleCheckers(counts map[string]int, minutes float64, regionalFaults string) (idle []string) {
+	someFaults := regionalFaults != "" && regionalFaults != "all"
+	if minutes < 2 || someFaults {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		if checker, ok := strings.CutPrefix(name, "checked by "); ok && counts[name] == 0 {
+			idle = append(idle, checker)
+		}
+	}
+	return idle
+}
+
+func TestACheckerThatExaminedNothingIsReported(t *testing.T) {
+	w := &world{counts: map[string]int{}}
+	w.count("checked by holds", 0)
+	w.count("checked by leases", 1)
+	if got := idleCheckers(w.counts, 2, ""); !slices.Equal(got, []string{"holds"}) {
+		t.Errorf("idle checkers: %v, want holds", got)
+	}
 }
 
 // required are the counts that runs with so many minutes of faults in all must have.
