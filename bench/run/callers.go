@@ -70,11 +70,10 @@ func (w workload) compare(ctx context.Context, e *env, res *result, theirs route
 }
 
 // previousRate compares the rate with that of the binary that -previous names.
-func (w workload) previousRate(bound, stretch float64) measurement {
+func (w workload) previousRate(bound float64) measurement {
 	return func(ctx context.Context, e *env) (*result, error) {
 		res := e.previousResult(w.String())
 		res.bound = bound
-		res.stretch = stretch
 		if res.missing != "" {
 			return res, nil
 		}
@@ -106,10 +105,9 @@ func (w workload) previousCPU(bound float64) measurement {
 }
 
 // previousLeaderCPU compares the leader's CPU time per call.
-func (w workload) previousLeaderCPU(bound, stretch float64) measurement {
+func (w workload) previousLeaderCPU(bound float64) measurement {
 	return func(ctx context.Context, e *env) (*result, error) {
 		res := e.previousCPUResult("leader, "+w.String(), "µs/call", bound)
-		res.stretch = stretch
 		if res.missing != "" {
 			return res, nil
 		}
