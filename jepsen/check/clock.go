@@ -2,6 +2,7 @@ package check
 
 import (
 	"iter"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -152,6 +153,20 @@ func (c *clocks) harnessTime(r *row) (span, bool) {
 		return span{}, false
 	}
 	return span{r.Boot - offset.hi, r.Boot - offset.lo}, true
+}
+
+// firstLeaderTime returns the most that the first term's clock read at a harness time, or
+// math.MinInt64 if that is unknown. A leader can answer a peek before its first round.
+func (c *clocks) firstLeaderTime(harnessTime int64) int64 {
+	if len(c.terms) == 0 {
+		return math.MinInt64
+	}
+	first := c.terms[slices.Min(slices.Collect(maps.Keys(c.terms)))]
+	bootOffset, known := c.bootOffset[first.leader]
+	if !known || !first.offset.bounded() {
+		return math.MinInt64
+	}
+	return harnessTime + bootOffset.hi + first.offset.hi
 }
 
 // estimateClusterTime converts a harness time with a node's boot offset and the highest offset of

@@ -320,6 +320,7 @@ func TestEachDefectIsReportedByItsCheck(t *testing.T) {
 						if len(c.Examples) == 0 || c.Examples[0].Says == "" {
 							t.Errorf("%s says nothing", c.Name)
 						}
+					case c.Status == Unknown && c.Skipped > 0 && c.Noise != "": // a defect can spoil the clock bounds
 					case c.Status == Unknown && c.Name != "clocks", c.Status != Valid && !strings.Contains(d.too+",", c.Name+","):
 						t.Errorf("seed %d: %s is %s too: %+v", seed, c.Name, c.Status, c.Examples[:min(2, len(c.Examples))])
 					}

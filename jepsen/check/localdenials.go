@@ -85,22 +85,23 @@ func isFreeTakeAll(c *trace.Call) bool {
 // verifyTime verifies that the time of a local answer was not ahead of the leader's.
 func (c *localChecker) verifyTime(d *decision) {
 	latest, known := c.e.latestLeaderTime(d.local)
-	if !known {
+	switch {
+	case d.row.At <= latest:
+	case !known:
 		c.r.Skipped++
-		return
-	}
-	if d.row.At > latest {
+	default:
 		c.r.violation(d.example("%s answered alone at %d, and the leader's time was %d at most, %d ns less",
 			d.row.Node, d.row.At, latest, d.row.At-latest))
 	}
 }
 
 // latestLeaderTime returns an upper bound of cluster time when a local row was written: the highest
-// over all terms that the node may have taken its time from. It returns false if there is no bound.
+// over all terms that the node may have taken its time from. It returns false if there is no bound,
+// as for a term with a single round. An answer up to the returned time is correct even then.
 func (e *evidence) latestLeaderTime(local *localRow) (int64, bool) {
 	writtenAt, known := e.clocks.harnessTime(local.row)
 	if !known {
-		return 0, false
+		return math.MinInt64, false
 	}
 	appliedTerm := local.appliedTerm()
 	latest := int64(math.MinInt64)
@@ -112,12 +113,16 @@ func (e *evidence) latestLeaderTime(local *localRow) (int64, bool) {
 		case !bootOffset.bounded(): // leaderBoot is no bound
 		case term.firstRound > leaderBoot: // the term had not begun
 		case term.offset.hi == plusInfinity:
-			return 0, false
+			known = false
+			latest = max(latest, leaderBoot+term.offset.lo)
 		default:
 			latest = max(latest, leaderBoot+term.offset.hi)
 		}
 	}
-	return latest, latest != math.MinInt64
+	if latest == math.MinInt64 {
+		return e.clocks.firstLeaderTime(writtenAt.hi), false
+	}
+	return latest, known
 }
 
 // appliedTerm returns the term of the last entry that the process had applied before the row, or 0.
