@@ -51,12 +51,15 @@ func TestReleaseRetentionIsRemembered(t *testing.T) {
 		nd.Process = framework.Launch(t, c.Dir, nd.ID, append(nd.Args, "--feature-level", fmt.Sprint(rel.entry))...)
 		c.AwaitReady(nd)
 		check(nd.Client, "upgraded")
+		nd.Client.Expect("* totals 1 ", "RL.PURGE unchanged customer=upgraded CONFIRM yes")
 
-		// The record of the policy "later" is from this build.
+		// The records of that purge and of the policy "later" are from this build.
 		nd.Kill()
 		c.StartBuild(rel.bin, nd)
 		c.AwaitReady(nd)
 		check(nd.Client, "returned")
+		const adjustPurged = "RL.ADJUST unchanged quota customer=upgraded UNITS 50 PERIOD 2031-03-20 ID purged"
+		startRestored(t, nd.Client.Backup()).Client.Expect("ERR the total of that day may have been purged", adjustPurged)
 
 		check(startRestored(t, backup).Client, "restored")
 	})
