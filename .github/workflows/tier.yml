@@ -62,6 +62,7 @@ jobs:
           mkdir -p test-results
           find test-results -mindepth 1 -maxdepth 1 ! -name corpus ! -name "$(git rev-parse --short=12 HEAD)" -exec rm -r {} +
       - run: make "$TIER"
+        timeout-minutes: 330 # leaves time to save the results
       - if: always()
         uses: actions/cache/save@v4
         with:

@@ -67,7 +67,7 @@ func build(ctx context.Context, dir string, ours bool) error {
 	steps := [][]string{
 		{"go", "build", "-C", "e2e/clients/go", "-o", bin + "/", "./..."},
 		{"cc", "-O1", "-Wall", "-Wextra", "-o", filepath.Join(bin, "hiredis"), "e2e/clients/debian/hiredis.c", "-lhiredis"},
-		{"mvn", "-B", "-q", "-f", "e2e/jvm/drivers/pom.xml"},
+		{"flock", "e2e/jvm/drivers/pom.xml", "mvn", "-B", "-q", "-f", "e2e/jvm/drivers/pom.xml"}, // other suites build it too
 		{"cargo", "build", "-q", "--locked", "--manifest-path", "e2e/clients/rust/Cargo.toml"},
 		{"python3-sdk", "-m", "pip", "install", "-q", "--upgrade", "--no-deps", "--target", "e2e/clients/python/target", "redis==8.2.1"},
 		{"npm", "ci", "--prefix", "e2e/clients/node", "--no-audit", "--no-fund", "--loglevel=error"},

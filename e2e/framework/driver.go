@@ -27,7 +27,8 @@ func JavaProgram(t *testing.T, dir, class string) []string {
 	defer maven.Unlock()
 	dir, _ = filepath.Abs(dir)
 	if !maven.built[dir] {
-		if out, err := exec.Command(testenv.Program(t, "mvn"), "-B", "-q", "-f", dir+"/pom.xml").CombinedOutput(); err != nil {
+		// Another suite may be building the same project.
+		if out, err := exec.Command("flock", dir+"/pom.xml", testenv.Program(t, "mvn"), "-B", "-q", "-f", dir+"/pom.xml").CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		if maven.built == nil {

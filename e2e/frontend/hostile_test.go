@@ -44,9 +44,8 @@ func TestHostileClients(t *testing.T) {
 	}
 	c := framework.StartPatientCluster(t, 3)
 	nd := c.Leader()
-	alone := latencies(t, nd.Client, *hostileFor)
 	for kind, beside := range besideTheCrowd(t, nd, *hostileFor) {
-		t.Logf("p98 of a call that is %s: %v alone, %v beside them", kind, timing.Percentile(alone[kind], 98), timing.Percentile(beside, 98))
+		t.Logf("p98 of a call that is %s: %v", kind, timing.Percentile(beside, 98))
 		for _, bound := range []timing.Bound{{Percent: 2, Over: 20 * time.Millisecond}, {Over: 500 * time.Millisecond}} {
 			timing.Machine().CheckLatency(t, "calls that are "+kind, bound, beside...)
 		}

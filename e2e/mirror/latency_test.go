@@ -73,14 +73,18 @@ func TestSickLimitdReachesNoUser(t *testing.T) {
 	}
 }
 
-// judge checks that at most 2% of the requests take over 50 ms, and that the median grows by at most a fifth.
-// A request that waited for the slow nodes would take up to 200 ms.
+// judge checks that at most 2% of the requests take over 50 ms; one that waited for the slow nodes would take up
+// to 200 ms. Compared with a healthy limitd, the median may grow by a fifth, and the p90 by 5 ms.
 func judge(t testing.TB, fault string, all [][]timing.Span) {
 	t.Helper()
 	sick, healthy := all[0], all[1]
 	t.Logf("%s limitd: median %v, p98 %v; with a healthy one %v and %v", fault,
 		timing.Percentile(sick, 50), timing.Percentile(sick, 98), timing.Percentile(healthy, 50), timing.Percentile(healthy, 98))
-	for _, bound := range []timing.Bound{{Percent: 2, Over: 50 * time.Millisecond}, {Percent: 50, Over: timing.Percentile(healthy, 50) * 12 / 10}} {
+	for _, bound := range []timing.Bound{
+		{Percent: 2, Over: 50 * time.Millisecond},
+		{Percent: 10, Over: timing.Percentile(healthy, 90) + 5*time.Millisecond},
+		{Percent: 50, Over: timing.Percentile(healthy, 50) * 12 / 10},
+	} {
 		timing.Machine().CheckLatency(t, fault+" limitd", bound, sick...)
 	}
 }

@@ -16,24 +16,28 @@ import (
 )
 
 // countWithGLIDEDefaults is countWith for GLIDE with its default timeout of 250 ms. A call that times out
-// may count once or not at all. Read the list of those calls after the counters have stopped.
+// may count once, within 10 s. Read the list of those calls after the counters have stopped.
 func countWithGLIDEDefaults(counters *framework.Counters, d driver) (timeouts *[]timing.Span) {
 	timeouts = new([]timing.Span)
 	last := map[string]int64{}
+	open := map[string][]time.Time{} // when each call began that has timed out and not counted yet
 	counters.Start("GLIDE with its defaults", func(n int64) error {
 		for _, use := range d.Names() {
 			time.Sleep(5 * framework.Pace)
-			key, sent, began := tags[n%4]+"GLIDE-defaults"+use, (n+3)/4, time.Now()
+			key, began := tags[n%4]+"GLIDE-defaults"+use, time.Now()
 			got := d.Ask(use, "hit", key)
 			if strings.Contains(got, "timed out") {
 				*timeouts = append(*timeouts, timing.Since(began))
+				open[key] = append(open[key], began)
 				continue
 			}
 			count, _ := strconv.ParseInt(got, 10, 64)
-			if count <= last[key] || count > sent {
-				return fmt.Errorf("%s: got %s, want %d to %d", key, got, last[key]+1, sent)
+			late := int(count - last[key] - 1)
+			if late < 0 || late > len(open[key]) {
+				return fmt.Errorf("%s: got %s after %d and %d timeouts", key, got, last[key], len(open[key]))
 			}
 			last[key] = count
+			open[key] = slices.DeleteFunc(open[key][late:], func(at time.Time) bool { return began.Sub(at) > 10*time.Second })
 		}
 		return nil
 	})

@@ -76,7 +76,8 @@ func TestClientsWhileOneShardGrowsToFour(t *testing.T) {
 	s.enable()
 	for _, source := range []int{0, 1, 0} {
 		t.Log("splitting shard", source)
-		change(func() { s.split(s.shards[source]) })
+		added := s.startNodes()
+		change(func() { s.run("shard", "split", "--addr", s.shards[source].addr, "--to", added.addr) })
 	}
 	for i, sh := range s.shards {
 		t.Log("killing the leader of shard", i)

@@ -7,8 +7,8 @@ import (
 
 // checkGates verifies that each figure with a gate in run.json reaches that minimum. A run with few
 // denials or no change of leader, for example, would pass the other checkers and prove little. That
-// is no fault of the system, so the result is unknown and not invalid. So it is after a fault that
-// could not show what it is for.
+// is no fault of the system, so the result is unknown and not invalid. It is also unknown if a fault
+// produced nothing to judge.
 func checkGates(e *evidence, r *result) {
 	figures := e.figures()
 	r.Checked = 1 // so that a run without gates is valid

@@ -41,7 +41,7 @@ func InOwnNetwork(t *testing.T, test func(t *testing.T)) {
 	out, err := cmd.CombinedOutput()
 	t.Logf("in its own network:\n%s", out)
 	if err == nil && strings.Contains(string(out), "--- SKIP: "+t.Name()) {
-		t.Skip("NOT TESTED: see above")
+		t.Skip("NOT TESTED: it was skipped in its own network; run it with -v for the reason")
 	}
 	if err != nil || !strings.Contains(string(out), "\n--- PASS: "+t.Name()+" ") {
 		t.Fatalf("the test did not pass: %v", err)

@@ -13,8 +13,6 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-const maxRuns = 3
-
 func main() {
 	if err := run(os.Stdout, os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "go test:", err)
@@ -30,12 +28,12 @@ func run(w io.Writer, args []string) error {
 // repeat gives the inconclusive tests of a run their nth run.
 func repeat(w io.Writer, last *results, n int) (failures error) {
 	for _, test := range last.inconclusive {
-		if n > maxRuns {
-			fmt.Fprintf(w, "%s%v: in all %d runs: %s\n", testenv.InconclusiveMark, test, maxRuns, last.doubts[test])
+		if n > testenv.MaxRuns {
+			fmt.Fprintf(w, "%s%v: in all %d runs: %s\n", testenv.InconclusiveMark, test, testenv.MaxRuns, last.doubts[test])
 			failures = errors.Join(failures, fmt.Errorf("%v stays inconclusive; run it on an idle machine", test))
 			continue
 		}
-		fmt.Fprintf(w, "RERUN: %v: run %d of %d, after %s\n", test, n, maxRuns, last.doubts[test])
+		fmt.Fprintf(w, "RERUN: %v: run %d of %d, after %s\n", test, n, testenv.MaxRuns, last.doubts[test])
 		next, err := goTest(w, test.only(last.args))
 		if err == nil && !next.ended[test] {
 			err = fmt.Errorf("%v did not run again", test)

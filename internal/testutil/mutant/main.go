@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"limitd/internal/testutil/defect"
+	"limitd/internal/testutil/testenv"
 )
 
 var (
@@ -115,11 +116,25 @@ func (r runner) detect(name string) (string, error) {
 			return "", err
 		}
 	}
-	if out, err := r.test(d, clean, flags); err != nil {
+	if out, err := r.testClean(d, clean, flags); err != nil {
 		return "", fmt.Errorf("%s fails without the defect too: %w\n%s", how, err, out)
 	}
 	r.passed[how] = true
 	return how, nil
+}
+
+// testClean runs a test without its defect, up to three times while it is inconclusive.
+func (r runner) testClean(d *defect.Defect, binary string, flags []string) (string, error) {
+	for n := 1; ; n++ {
+		out, err := r.test(d, binary, append([]string{"-test.v"}, flags...), testenv.RerunsEnv+"=1")
+		if err != nil || !strings.Contains(out, testenv.InconclusiveMark) {
+			return out, err
+		}
+		if n == testenv.MaxRuns {
+			return out, errors.New("it stays inconclusive")
+		}
+		fmt.Printf("RERUN: %s %s: it was inconclusive\n", d.Package, d.Test)
+	}
 }
 
 // findFailure returns the flags with which the test fails in the expected way.

@@ -60,7 +60,10 @@ func (r *runner) runUnlessPassed(suite, niceness string) error {
 	if err != nil || hasPassed(earlier) {
 		return err
 	}
-	a := attempt{Suite: suite, Seed: r.results.seed, Number: len(earlier) + 1, Result: interrupted}
+	a := attempt{Suite: suite, Seed: r.results.seed, Number: 1, Result: interrupted}
+	if len(earlier) > 0 {
+		a.Number = earlier[len(earlier)-1].Number + 1
+	}
 	if err := r.results.save(a); err != nil {
 		return err
 	}

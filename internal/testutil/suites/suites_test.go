@@ -81,7 +81,7 @@ func TestSecondRunDoesOnlyWhatHasNotPassed(t *testing.T) {
 	sh(t, "touch out/fixed")
 	want(t, true, "FAILED", args...)
 	want(t, true, "/1/a.1.log", args...)
-	want(t, true, "FAILED", append(args, "-seed", "2")...)
+	want(t, true, "(with SEED=1)", append(args, "-seed", "2")...)
 	sh(t, "rm out/fixed; git commit -qm second --allow-empty")
 	want(t, false, "not passed: a", args...)
 	if got := sh(t, "cat out/ran"); got != "a1 b1 a1 a2 b2 a1 b1" {

@@ -13,12 +13,16 @@ import (
 func summarize(w io.Writer, results *store, suites []string, took time.Duration) error {
 	fmt.Fprintln(w, "== summary")
 	var open []string
+	failures := 0
 	for _, suite := range suites {
 		all, err := results.attempts(suite, "*")
 		if err != nil {
 			return err
 		}
 		for _, a := range all {
+			if a.Result == failed {
+				failures++
+			}
 			if a.Seed == results.seed || a.Result != passed {
 				printAttempt(w, results, a)
 			}
@@ -32,7 +36,7 @@ func summarize(w io.Writer, results *store, suites []string, took time.Duration)
 		return fmt.Errorf("not passed: %s", strings.Join(open, ", "))
 	}
 	if results.kept() {
-		fmt.Fprintf(w, "To test %s again, set another SEED.\n", results.commit)
+		fmt.Fprintf(w, "Earlier failures on %s: %d. To test it again, set another SEED.\n", results.commit, failures)
 	}
 	return nil
 }
@@ -41,6 +45,9 @@ func printAttempt(w io.Writer, results *store, a attempt) {
 	fmt.Fprintf(w, "%-14s %-11s %5d s", a.Suite, a.Result, a.Seconds)
 	if results.kept() {
 		fmt.Fprint(w, "  ", results.path(a, ".log"))
+	}
+	if a.Seed != results.seed {
+		fmt.Fprintf(w, " (with SEED=%s)", a.Seed)
 	}
 	fmt.Fprintln(w)
 	for _, note := range a.Notes {

@@ -11,6 +11,8 @@ const (
 	InconclusiveMark = "INCONCLUSIVE: "
 	// RerunsEnv is the environment variable by which that program says that it reads the log.
 	RerunsEnv = "LIMITD_TEST_RERUNS"
+	// MaxRuns is how often an inconclusive test runs in all.
+	MaxRuns = 3
 )
 
 // Inconclusive reports a check that failed, but perhaps only because the machine stalled. The test goes

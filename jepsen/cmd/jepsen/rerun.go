@@ -42,6 +42,10 @@ func repeatWhileNoisy(out io.Writer, dir, profile string, run func() (int, error
 			return code, nil
 		}
 		fmt.Fprintf(out, "RERUN: jepsen %s: %s\n", profile, why)
+		log, _ := os.ReadFile(filepath.Join(dir, "run.log"))
+		for line := range strings.Lines(string(log)) {
+			fmt.Fprint(out, "    ", line)
+		}
 		if err := os.RemoveAll(dir); err != nil {
 			return unknown, err
 		}
