@@ -19,6 +19,9 @@ const (
 	// shortestAttempt leaves a node time to answer, because a missed answer costs the connection.
 	shortestAttempt = 60 * time.Millisecond
 
+	// usualDetection is how long the nodes and the proxy take to notice that the leader is dead or silent.
+	usualDetection = 600 * time.Millisecond
+
 	retryPause    = 5 * time.Millisecond
 	retryPauseMax = 50 * time.Millisecond
 
@@ -72,6 +75,7 @@ type delivery struct {
 	mayWait   bool          // a node has said that the batch needs a private connection
 
 	frozenBefore, frozen time.Duration // the freezes before the delivery, and during it
+	decidedBefore        uint64        // Proxy.decided before the delivery
 }
 
 // notCounting postpones the deadline by a command's own wait. After a wait of more than the timeout, the next
@@ -94,6 +98,7 @@ func (s *session) deliver() error {
 	if d.size == 0 {
 		d.size = len(s.in.batch())
 	}
+	d.decidedBefore = s.p.decided.Load()
 	lastFailures := 0
 	for pause := time.Duration(0); ; pause = min(max(2*pause, retryPause), retryPauseMax) {
 		v, last := s.awaitLeader(&d, now)
@@ -103,6 +108,9 @@ func (s *session) deliver() error {
 		}
 		if err == nil && last {
 			s.p.stats.timeouts.Add(1)
+		}
+		if err == nil && (s.reply.Outcome == link.Decided || s.unnumbered) {
+			s.p.decided.Add(1)
 		}
 		if err == nil || err == errRelay {
 			s.settleAt(to.node)
@@ -172,6 +180,9 @@ func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last bool) {
 			until = end
 		}
 		left := s.beforeLastAttempts(until).Sub(now)
+		if left <= 0 && s.sawNoProgress(d) {
+			s.p.nodes.backdateOutage(d.deadline.Add(usualDetection - s.p.cfg.Timeout))
+		}
 		if len(v.led) > 0 || left <= 0 {
 			return v, left <= 0
 		}
@@ -180,6 +191,11 @@ func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last bool) {
 		case <-time.After(left):
 		}
 	}
+}
+
+// sawNoProgress reports whether a delivery has spent all its time on a cluster that decided nothing.
+func (s *session) sawNoProgress(d *delivery) bool {
+	return !d.mayWait && d.waited == 0 && d.frozen == 0 && s.p.decided.Load() == d.decidedBefore
 }
 
 func (s *session) beforeLastAttempts(deadline time.Time) time.Time {

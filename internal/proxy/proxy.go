@@ -37,7 +37,8 @@
 //   - To give a node up is to close its borrowed connections, so that their batches go elsewhere.
 //   - A history is a cluster's ID and generation. The proxy serves one.
 //   - A batch is in doubt once a copy of it may have taken effect. Only an answer ends the doubt.
-//   - An outage is a time in which no node that is up knows a leader.
+//   - An outage is a time in which no node that is up knows a leader. If a batch times out in it,
+//     and none was decided meanwhile, the outage counts from shortly after that batch began.
 //   - A freeze is a time in which the process does not run, as between two invocations on AWS Lambda.
 //     It does not count towards an outage, a batch's timeout or a move to another history.
 package proxy
@@ -94,6 +95,7 @@ type Proxy struct {
 	buffers buffers.Budget
 	stats   stats
 
+	decided  atomic.Uint64 // batches that a leader has decided, or may have
 	stopping atomic.Bool
 	running  sync.WaitGroup // sessions
 

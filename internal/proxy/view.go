@@ -61,6 +61,24 @@ func (v *view) nodesUp() int { return len(v.led) + len(v.leaderless) + len(v.old
 
 func (ns *nodes) view() *view { return ns.current.Load() }
 
+// backdateOutage moves the start of the present outage, if any, to an earlier time. The nodes need over a
+// second to notice that all their disks hang, and calls would otherwise queue for that much longer.
+func (ns *nodes) backdateOutage(to time.Time) {
+	if !to.Before(ns.view().outage) { // as for most calls in an outage, which so need no lock
+		return
+	}
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	old := ns.view()
+	if to.Before(old.outage) {
+		v := *old
+		v.outage = to
+		v.outdated = make(chan struct{})
+		ns.current.Store(&v)
+		close(old.outdated)
+	}
+}
+
 var errForeign = errors.New("the node belongs to another cluster")
 
 // publish makes a new view. It and the functions below need ns.mu.

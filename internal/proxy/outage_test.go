@@ -1,0 +1,55 @@
+package proxy
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A node answers a PING even while its disk hangs.
+func TestOnlyADecisionIsProgress(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.dial(r.addr)
+	c.do("PING", "+PONG")
+	c.do("INCR k", ":1")
+	c.do("SELECT 0", "+OK")
+	if n := r.proxy.decided.Load(); n != 1 {
+		t.Errorf("%d batches count as decided, want 1", n)
+	}
+}
+
+// One batch begins when the cluster stops deciding, and another when the proxy notices that.
+func TestLateDetectionDoesNotProlongTheWait(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		noticed time.Duration
+		first   delivery
+		decided uint64
+		want    time.Duration // when the second stops waiting
+	}{
+		"a killed leader":      {noticed: 300 * ms, want: 2400 * ms},
+		"hanging disks":        {noticed: 1700 * ms, want: 2700 * ms},
+		"a slow leader":        {noticed: 1700 * ms, decided: 1, want: 3800 * ms},
+		"a command that waits": {noticed: 1700 * ms, first: delivery{mayWait: true}, want: 3800 * ms},
+		"a frozen proxy":       {noticed: 1700 * ms, first: delivery{frozenBefore: -resendWithin}, want: 3800 * ms},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			time.Sleep(c.noticed)
+			p := &Proxy{cfg: DefaultConfig(), nodes: idleNodes()}
+			p.decided.Store(c.decided)
+			ctx, stop := context.WithCancel(t.Context())
+			go p.nodes.keepPulse(ctx)
+
+			c.first.deadline = began.Add(p.cfg.Timeout)
+			go (&session{p: p}).awaitLeader(&c.first, time.Now())
+			(&session{p: p}).awaitLeader(&delivery{deadline: time.Now().Add(p.cfg.Timeout)}, time.Now())
+			if got := time.Since(began); got != c.want {
+				t.Errorf("%s: it waited until %v, want %v", name, got, c.want)
+			}
+			stop()
+			time.Sleep(shortestFreeze)
+		})
+	}
+}
