@@ -59,6 +59,7 @@ func TestVerdicts(t *testing.T) {
 		{"a", "(cd nowhere && true); true", false, "FAILED"},
 		{"a", "helper() { printf x; false; true; }; helper", false, "FAILED"},
 		{"a", "x=$(false; true)", false, "FAILED"},
+		{"a", `true "$(only .ci Renamed)"`, false, "has no TestRenamed"},
 		{"a", "exit 3", false, "exit status 3"},
 		{"a", "echo 'INCONCLUSIVE: late'", false, "late"},
 		{"a", "echo 'RERUN: late'", true, "RERUN: late"},
