@@ -267,6 +267,25 @@ test("retries share a refused connection for 100 ms", async (t) => {
   assert.equal(await send(170, false), true, "its answer ends the refusal");
 });
 
+test("waiting calls leave the retries to one, until that is answered", async (t) => {
+  const { Cluster } = await internal("cluster.js");
+  t.mock.method(Math, "random", () => 0);
+  const clock = t.mock.method(performance, "now", () => 0).mock;
+  const tries = new Map<string, number>();
+  const link = {
+    async send({ hold }: { hold: string }) {
+      const n = (tries.get(hold) ?? 0) + 1;
+      tries.set(hold, n);
+      if (n === 10) clock.mockImplementation(() => 1);
+      if (performance.now() === 0) throw new Error("down");
+      return true;
+    },
+  };
+  const cluster = new Cluster([link], 1000, false);
+  await Promise.all(["0", "1", "2"].map((hold) => cluster.send({ op: "cancel", hold }, 5000)));
+  assert.deepEqual([...tries.values()].filter((n) => n !== 10), [5, 5]);
+});
+
 test("a local limit refills, and keys beyond 100,000 share a bucket", () => {
   const local = new LocalLimit(1, 10_000) as unknown as { decide(key: string, cost: number, now: number): Decision };
   for (let i = 0; i < 100_001; i++) assert.ok(local.decide(`key${i}`, 1, 0).allowed);

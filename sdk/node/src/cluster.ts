@@ -19,6 +19,10 @@ const FIRST_CONTACT_MS = 1500;
 /** How much longer a node may take to answer than the current one, for the client to move to it. */
 const SLOWER_BY_MS = 200;
 
+/** After this many rounds over the nodes, a call skips a retry if another's has just failed. Otherwise an outage would fill the event loop. */
+const OWN_ROUNDS = 4;
+const JUST_FAILED_MS = 100;
+
 /** Shortens a call in a long outage. */
 export interface Haste {
   /** Whether to give up once each node has been tried. */
@@ -44,6 +48,8 @@ export class Cluster implements Surroundings {
   #current: Peer;
   #relogin?: Promise<void>;
   #searchedAt = -Infinity;
+  #answers = 0;
+  #failedRound: { of?: Bounds; at: number } = { at: -Infinity };
   #leader?: { peer: Peer; foundAt: number };
 
   constructor(links: Link[], readonly attemptMs: number, secured: boolean, readonly followLeader = true) {
@@ -75,6 +81,7 @@ export class Cluster implements Surroundings {
       let failure: Error;
       try {
         const answer = await peer.link.send(message, attempt);
+        this.#answers++;
         this.untestedUntil = -Infinity;
         if (!this.followLeader) this.#findEarlier(peer, began);
         else if (question && peer.link.follows) this.findLeader(peer, 1000, now() - began + SLOWER_BY_MS);
@@ -104,7 +111,7 @@ export class Cluster implements Surroundings {
       this.#leave(peer);
       const rounds = tries / this.#peers.length;
       if (rounds >= 1 && haste?.down()) throw this.#giveUp(failure, [...failures.values()], timeoutMs);
-      if (Number.isInteger(rounds)) await sleep(Math.min(retryPause(rounds - 1), bounds.deadline - now()), signal);
+      if (Number.isInteger(rounds)) await this.#pause(rounds, bounds, haste);
       if (bounds.deadline - now() < 2) throw this.#giveUp(failure, [...failures.values()], timeoutMs); // a timer can fire a millisecond early
     }
   }
@@ -150,6 +157,17 @@ export class Cluster implements Surroundings {
     for (const peer of this.#peers) {
       if (peer !== except && now() - (peer.link.nonvoterAt ?? -Infinity) >= PROMOTION_MS) void this.#probe(peer, "search", withinMs);
     }
+  }
+
+  /** Waits between two rounds of a call. It skips none once another call has had an answer. */
+  async #pause(rounds: number, bounds: Bounds, haste?: Haste): Promise<void> {
+    const answers = this.#answers;
+    this.#failedRound = { of: bounds, at: now() };
+    do {
+      await sleep(Math.min(retryPause(rounds - 1), bounds.deadline - now()), bounds.signal);
+      if (rounds < OWN_ROUNDS || this.#answers > answers) return;
+      if (this.closed || haste?.down() || bounds.deadline - now() < 2) return;
+    } while (this.#failedRound.of !== bounds && now() - this.#failedRound.at < JUST_FAILED_MS);
   }
 
   #findEarlier(peer: Peer, askedAt: number): void {
