@@ -52,9 +52,6 @@ func (e unsent) Unwrap() error { return e.error }
 
 // borrow takes a connection for an attempt with that deadline.
 func borrow(from *pool.Pool[*upstream], deadline time.Time) (*upstream, error) {
-	if latest := time.Now().Add(borrowTimeout); latest.Before(deadline) {
-		deadline = latest
-	}
 	up, err := from.Get(deadline)
 	if err != nil {
 		return nil, unsent{err}

@@ -137,12 +137,12 @@ func (ns *nodes) add(a *address, up *upstream) *node {
 	n.via.Store(a)
 	n.groups.open = map[groupKey]*group{}
 	dial := func() (*upstream, error) { return ns.dialNode(ctx, n) }
-	shared := pool.Config[*upstream]{Dial: dial, Dialers: 1, Max: ns.cfg.MaxShared, Stats: &ns.poolStats}
+	shared := pool.Config[*upstream]{Dial: dial, Dialers: 1, Max: ns.cfg.MaxShared, MaxWait: borrowTimeout, Stats: &ns.poolStats}
 	if up.greeting.Linked() {
 		shared.Warm = warmConnections
 	}
 	n.shared = pool.New(ctx, shared)
-	n.private = pool.New(ctx, pool.Config[*upstream]{Dial: dial, Dialers: privateDialers, Max: ns.cfg.MaxClients, LongLoans: true, Stats: &ns.poolStats})
+	n.private = pool.New(ctx, pool.Config[*upstream]{Dial: dial, Dialers: privateDialers, Max: ns.cfg.MaxClients, LongLoans: true, MaxWait: borrowTimeout, Stats: &ns.poolStats})
 	ns.byKey[n.key] = n
 	go ns.watch(ctx, n, up)
 	return n

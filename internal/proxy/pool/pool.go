@@ -3,12 +3,16 @@
 // A borrower never dials. If no connection is idle, it takes the first that is returned or that the pool
 // has opened meanwhile. So a borrower's deadline cancels no handshake, and a burst of borrowers does
 // not become a burst of handshakes.
+//
+// The borrower with the earliest deadline is served first. After a failover, the calls that have waited
+// longest for the old leader therefore do not queue behind newer ones.
 package pool
 
 import (
 	"context"
 	"errors"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,6 +51,7 @@ type Config[C Conn] struct {
 	Max     int // connections in all
 	// LongLoans says that a borrower may keep a connection for good, so nobody can count on its return.
 	LongLoans bool
+	MaxWait   time.Duration // for a connection, however late the borrower's deadline is
 	Stats     *Stats
 }
 
@@ -64,16 +69,21 @@ type Pool[C Conn] struct {
 
 	mu      sync.Mutex
 	active  bool
-	idle    []idleConn[C]  // the most recently used is last
-	lent    map[C]bool     // false while parked
-	waiters []chan loan[C] // the oldest is first
-	dialers int            // including those that pause after their dial
-	dialErr error          // set during the pause after a failed dial
+	idle    []idleConn[C] // the most recently used is last
+	lent    map[C]bool    // false while parked
+	waiters []*waiter[C]  // by deadline
+	dialers int           // including those that pause after their dial
+	dialErr error         // set during the pause after a failed dial
 }
 
 type idleConn[C Conn] struct {
 	conn  C
 	since time.Time
+}
+
+type waiter[C Conn] struct {
+	deadline time.Time
+	answer   chan loan[C]
 }
 
 type loan[C Conn] struct {
@@ -141,25 +151,25 @@ func (p *Pool[C]) Unpark(conn C) bool {
 
 // Get borrows a connection, which must then go to Put or Discard.
 func (p *Pool[C]) Get(deadline time.Time) (C, error) {
-	got, waiter := p.lendOrQueue()
-	if waiter == nil {
+	got, w := p.lendOrQueue(deadline)
+	if w == nil {
 		return got.conn, got.err
 	}
 	began := time.Now()
-	timer := time.NewTimer(deadline.Sub(began))
+	timer := time.NewTimer(min(deadline.Sub(began), p.cfg.MaxWait))
 	defer timer.Stop()
 	select {
-	case got = <-waiter:
+	case got = <-w.answer:
 	case <-timer.C:
-		p.expire(waiter)
-		got = <-waiter
+		p.expire(w)
+		got = <-w.answer
 	}
 	p.cfg.Stats.Waits.Add(1)
 	p.cfg.Stats.Waited.Add(int64(time.Since(began)))
 	return got.conn, got.err
 }
 
-func (p *Pool[C]) lendOrQueue() (_ loan[C], waiter chan loan[C]) {
+func (p *Pool[C]) lendOrQueue(deadline time.Time) (loan[C], *waiter[C]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.active {
@@ -177,19 +187,20 @@ func (p *Pool[C]) lendOrQueue() (_ loan[C], waiter chan loan[C]) {
 	if p.dialErr != nil && !p.expectsReturn() {
 		return loan[C]{err: p.dialErr}, nil
 	}
-	waiter = make(chan loan[C], 1)
-	p.waiters = append(p.waiters, waiter)
+	w := &waiter[C]{deadline, make(chan loan[C], 1)}
+	place := sort.Search(len(p.waiters), func(i int) bool { return p.waiters[i].deadline.After(deadline) })
+	p.waiters = slices.Insert(p.waiters, place, w)
 	p.grow()
-	return loan[C]{}, waiter
+	return loan[C]{}, w
 }
 
 // expire fails a waiter, unless it has just been answered.
-func (p *Pool[C]) expire(waiter chan loan[C]) {
+func (p *Pool[C]) expire(w *waiter[C]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i := slices.Index(p.waiters, waiter); i >= 0 {
+	if i := slices.Index(p.waiters, w); i >= 0 {
 		p.waiters = slices.Delete(p.waiters, i, i+1)
-		waiter <- loan[C]{err: ErrTimeout}
+		w.answer <- loan[C]{err: ErrTimeout}
 	}
 }
 
@@ -290,14 +301,14 @@ func (p *Pool[C]) grow() {
 	}
 }
 
-// offer gives a free connection to the oldest waiter, or keeps it.
+// offer gives a free connection to the first waiter, or keeps it.
 func (p *Pool[C]) offer(conn C) {
 	if len(p.waiters) == 0 {
 		p.idle = append(p.idle, idleConn[C]{conn, time.Now()})
 		return
 	}
 	p.lent[conn] = true
-	p.waiters[0] <- loan[C]{conn: conn}
+	p.waiters[0].answer <- loan[C]{conn: conn}
 	p.waiters = p.waiters[1:]
 }
 
@@ -311,8 +322,8 @@ func (p *Pool[C]) endLoan(conn C) bool {
 func (p *Pool[C]) expectsReturn() bool { return len(p.lent) > 0 && !p.cfg.LongLoans }
 
 func (p *Pool[C]) failWaiters(err error) {
-	for _, waiter := range p.waiters {
-		waiter <- loan[C]{err: err}
+	for _, w := range p.waiters {
+		w.answer <- loan[C]{err: err}
 	}
 	p.waiters = nil
 }

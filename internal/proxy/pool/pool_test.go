@@ -2,6 +2,7 @@ package pool
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -29,7 +30,7 @@ type rig struct {
 func withPool(t *testing.T, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t}
-		r.Pool = New(t.Context(), Config[*conn]{Dialers: 1, Warm: 2, Max: 5, Stats: &r.stats, Dial: func() (*conn, error) {
+		r.Pool = New(t.Context(), Config[*conn]{Dialers: 1, Warm: 2, Max: 5, MaxWait: time.Minute, Stats: &r.stats, Dial: func() (*conn, error) {
 			if r.refuse.Load() {
 				return nil, errRefused
 			}
@@ -85,6 +86,40 @@ func TestDeadlineCancelsNoHandshake(t *testing.T) {
 		r.get(handshake/2, ErrTimeout)
 		r.want(handshake, 3, 3)
 		r.get(0, nil)
+	})
+}
+
+func TestEarliestDeadlineIsServedFirst(t *testing.T) {
+	withPool(t, func(r *rig) {
+		r.refuse.Store(true)
+		r.get(0, nil)
+		only := r.get(0, nil)
+		var served atomic.Int64
+		var borrowers sync.WaitGroup
+		for _, want := range []int64{3, 1, 4, 2} {
+			borrowers.Go(func() {
+				defer r.Put(r.get(time.Duration(want)*time.Hour, nil))
+				if got := served.Add(1); got != want {
+					r.t.Errorf("the borrower with deadline %d was served in place %d", want, got)
+				}
+			})
+			synctest.Wait()
+		}
+		r.Put(only)
+		borrowers.Wait()
+	})
+}
+
+func TestWaitIsBounded(t *testing.T) {
+	withPool(t, func(r *rig) {
+		for range r.cfg.Max {
+			r.get(time.Second, nil)
+		}
+		began := time.Now()
+		r.get(time.Hour, ErrTimeout)
+		if waited := time.Since(began); waited != r.cfg.MaxWait {
+			r.t.Errorf("waited for %v, want %v", waited, r.cfg.MaxWait)
+		}
 	})
 }
 
