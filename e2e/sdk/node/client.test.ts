@@ -283,7 +283,7 @@ test("waiting calls leave the retries to one, until that is answered", async (t)
   };
   const cluster = new Cluster([link], 1000, false);
   await Promise.all(["0", "1", "2"].map((hold) => cluster.send({ op: "cancel", hold }, 5000)));
-  assert.deepEqual([...tries.values()].filter((n) => n !== 10), [5, 5]);
+  assert.deepEqual([...tries.values()].filter((n) => n !== 10), [2, 2]);
 });
 
 test("a local limit refills, and keys beyond 100,000 share a bucket", () => {

@@ -19,8 +19,7 @@ const FIRST_CONTACT_MS = 1500;
 /** How much longer a node may take to answer than the current one, for the client to move to it. */
 const SLOWER_BY_MS = 200;
 
-/** After this many rounds over the nodes, a call skips a retry if another's has just failed. Otherwise an outage would fill the event loop. */
-const OWN_ROUNDS = 4;
+/** A call skips a retry for this long after another call has failed at every node. Otherwise an outage would fill the event loop. */
 const JUST_FAILED_MS = 100;
 
 /** Shortens a call in a long outage. */
@@ -163,9 +162,10 @@ export class Cluster implements Surroundings {
   async #pause(rounds: number, bounds: Bounds, haste?: Haste): Promise<void> {
     const answers = this.#answers;
     this.#failedRound = { of: bounds, at: now() };
+    let backoff = rounds - 1;
     do {
-      await sleep(Math.min(retryPause(rounds - 1), bounds.deadline - now()), bounds.signal);
-      if (rounds < OWN_ROUNDS || this.#answers > answers) return;
+      await sleep(Math.min(retryPause(backoff++), bounds.deadline - now()), bounds.signal);
+      if (this.#answers > answers) return;
       if (this.closed || haste?.down() || bounds.deadline - now() < 2) return;
     } while (this.#failedRound.of !== bounds && now() - this.#failedRound.at < JUST_FAILED_MS);
   }
