@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/clustertime"
 	"limitd/fsm"
 )
 
@@ -112,44 +114,6 @@ func TestLeaderTellsTheTimeToWhoCameBack(t *testing.T) {
 	})
 }
 
-func TestTimeComesWithEntriesThatAreNew(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		c := newTestCluster(t, 1)
-		c.start(c.nodes[0])
-		n := c.leader()
-		term := n.replica.raft.Load().CurrentTerm()
-		h := int64(n.cfg.Heartbeat)
-		command := func(index, term uint64, at int64) *raft.Log {
-			return &raft.Log{Index: index, Term: term, Data: fsm.AppendEntry(nil, fsm.Turn{At: at}, nil)}
-		}
-		type told = arrival
-		for _, tc := range []struct {
-			what    string
-			entries []*raft.Log
-			told    told
-			want    int64 // 0: no clock
-		}{
-			{"not committed when it was sent", []*raft.Log{command(8, term, 70)}, told{100 * h, 7}, 70},
-			{"the newest of two", []*raft.Log{command(8, term, 70), command(9, term, 71)}, told{100 * h, 7}, 71},
-			{"a barrier behind it", []*raft.Log{command(8, term, 70), {Index: 9, Term: term, Type: raft.LogBarrier}}, told{100 * h, 7}, 70},
-			{"committed before", []*raft.Log{command(7, term, 70)}, told{100 * h, 7}, 0},
-			{"only a barrier is new", []*raft.Log{command(7, term, 70), {Index: 8, Term: term, Type: raft.LogBarrier}}, told{100 * h, 7}, 0},
-			{"of another leader", []*raft.Log{command(8, term-1, 70)}, told{100 * h, 7}, 0},
-			{"nobody knows for how long it was committed", []*raft.Log{command(8, term, 70)}, told{99 * h, 7}, 0},
-		} {
-			n.time.followerClock.Store(nil)
-			n.time.hearTime(&raft.AppendEntriesRequest{Term: term, Entries: tc.entries}, tc.told, 100*h)
-			got := int64(0)
-			if fc := n.time.followerClock.Load(); fc != nil {
-				got = fc.at
-			}
-			if got != tc.want {
-				t.Errorf("%s: the clock says %d, want %d", tc.what, got, tc.want)
-			}
-		}
-	})
-}
-
 // A time that was heard under another leader may be ahead of the new one's clock: that one
 // got the entry later, or never.
 func TestFollowersTimeIsNotAheadOfANewLeader(t *testing.T) {
@@ -158,9 +122,11 @@ func TestFollowersTimeIsNotAheadOfANewLeader(t *testing.T) {
 		f := c.others(c.leader())[0]
 		inTouch(t, f)
 		boot, applied := f.clock.Boot(), f.FSM().Time()
-		before := &followerClock{applied + int64(time.Minute), boot, f.replica.raft.Load().CurrentTerm() - 1}
-		f.time.followerClock.Store(before)
-		if now, ok := f.time.followerTime(boot); f.time.followerClock.Load() == before && (ok || now >= before.at) {
+		ahead, term := applied+int64(time.Minute), f.replica.raft.Load().CurrentTerm()-1
+		entry := &raft.Log{Index: 1, Term: term, Data: fsm.AppendEntry(nil, fsm.Turn{At: ahead}, nil)}
+		synctest.Wait() // so that no entry of the present leader replaces the sample
+		f.lease.time.Observe(&raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{entry}}, clustertime.Commit{SentAfter: boot}, boot)
+		if now, ok := f.Touch(); ok || now >= ahead {
 			t.Errorf("by the time of another leader it is %s ahead of what it applied, and sure: %v", time.Duration(now-applied), ok)
 		}
 	})

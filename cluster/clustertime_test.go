@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"limitd/cluster/internal/clustertime"
 )
 
 // timeOn is the time of the leader's next decision.
@@ -111,7 +113,7 @@ func TestOneReceiptIsEnough(t *testing.T) {
 		begun := uptime()
 		keeper := c.others(c.leader())[0]
 		c.reboot(keeper, 10*time.Hour, 20*time.Hour, 30*time.Hour)
-		eventually(t, "the keeper of a receipt to be up", func() bool { _, ok := keeper.time.receipts.estimate(keeper.clock.Boot()); return ok })
+		eventually(t, "the keeper of a receipt to be up", func() bool { _, ok := keeper.samples.Receipt(); return ok })
 		got := timeOn(t, c.leader())
 		near(t, "with one receipt left", got, before+uptime()-begun, time.Second)
 	})
@@ -124,7 +126,7 @@ func TestReceiptIsOnDiskWithoutASnapshot(t *testing.T) {
 		c := startTestCluster(t, 1)
 		n := c.leader()
 		put(t, n, "a")
-		if err := n.time.keepReceipt(); err != nil {
+		if err := n.samples.Save(n.replica.snapshots()); err != nil {
 			t.Fatal(err)
 		}
 		first, ok := n.replica.snapshots().Receipt()
@@ -132,18 +134,18 @@ func TestReceiptIsOnDiskWithoutASnapshot(t *testing.T) {
 			t.Fatal("no receipt on disk")
 		}
 		put(t, n, "b")
-		if err := n.time.keepReceipt(); err != nil {
+		if err := n.samples.Save(n.replica.snapshots()); err != nil {
 			t.Fatal(err)
 		}
 		if again, _ := n.replica.snapshots().Receipt(); again != first {
 			t.Error("it is written at every entry")
 		}
-		n.clock.boot.Add(int64(receiptEvery))
+		n.clock.boot.Add(int64(clustertime.SaveEvery))
 		put(t, n, "c")
-		if err := n.time.keepReceipt(); err != nil {
+		if err := n.samples.Save(n.replica.snapshots()); err != nil {
 			t.Fatal(err)
 		}
-		if later, _ := n.replica.snapshots().Receipt(); later.At-first.At < int64(receiptEvery) {
+		if later, _ := n.replica.snapshots().Receipt(); later.At-first.At < int64(clustertime.SaveEvery) {
 			t.Errorf("a minute later it says %d, it said %d", later.At, first.At)
 		}
 	})

@@ -130,7 +130,7 @@ func (w *world) lead(n *testNode) {
 func (w *world) halt(killed bool, nodes ...*testNode) {
 	w.t.Helper()
 	for _, n := range nodes {
-		if err := n.time.keepReceipt(); err != nil { // as it is done once a second
+		if err := n.samples.Save(n.replica.snapshots()); err != nil { // as it is done once a second
 			w.t.Fatal(err)
 		}
 		if killed {

@@ -15,7 +15,7 @@ import (
 func (n *Node) openLog(dir string) (err error) {
 	n.replica.logs, err = logstore.Open(logstore.Options{
 		Dir: dir, Kind: n.cfg.LogStore, NodeID: n.cfg.ID, Disk: n.disk, Logger: n.log, Hook: n.cfg.Write,
-		OnEntry: n.time.receipts.note,
+		OnEntry: n.samples.Record,
 		OnConfiguration: func(index uint64, c raft.Configuration) {
 			n.replica.configs.noteStored(n.replica.serverID(), index, c.Servers)
 		},
@@ -39,7 +39,7 @@ func (n *Node) openSnapshots(dir string) error {
 	}
 	n.replica.snaps.Store(s)
 	if rc, ok := s.Receipt(); ok {
-		n.time.receipts.restore(rc)
+		n.samples.Restore(rc)
 	}
 	n.replica.fsm = fsm.New(s)
 	if n.cfg.SnapshotPortion > 0 {
@@ -50,7 +50,7 @@ func (n *Node) openSnapshots(dir string) error {
 
 func (n *Node) snapshotOptions() snapshot.Options {
 	return snapshot.Options{
-		Applied: n.replica.handedOn, OnInstall: n.installed, Receipt: n.time.receipts.saved, Progress: n.compactor.installMoved, Stopping: n.life.isStopping,
+		Applied: n.replica.handedOn, OnInstall: n.installed, Receipt: n.samples.Receipt, Progress: n.compactor.installMoved, Stopping: n.life.isStopping,
 		Note: n.replica.logs.Note, Writes: func() uint8 { return n.formats.writes().stream },
 	}
 }

@@ -230,7 +230,7 @@ func (ms *membership) consent(founder, receiver string, at int64) error {
 		return errSawCluster(ms.cfg.ID)
 	}
 	if at != 0 { // any voter may win the first election, and goes on from its sample
-		ms.receipts.note(at, 0)
+		ms.samples.Record(at, 0)
 	}
 	accepted, err := datadir.AcceptFounder(ms.cfg.DataDir, founder)
 	if err == nil && accepted != founder {

@@ -16,7 +16,7 @@
 //   - leaderState: whether this node may decide as leader.
 //   - peerView: the statuses of the other nodes, and who leads.
 //   - formatVersions: version negotiation for rolling upgrades.
-//   - clusterTime: the leader's clock and the followers' estimate of it.
+//   - voterClocks: reads the other voters' clocks.
 //   - readLease: whether the local state is recent enough to answer a denial.
 //   - proposer: the proposal lock and the start of a leadership.
 //   - transfers: leadership transfers.
@@ -102,19 +102,9 @@
 //
 // # Cluster time
 //
-// Cluster time starts at the median of the voters' wall clocks. It then advances by the leader's
-// boot clock, CLOCK_BOOTTIME, which nobody can set (clustertime.go).
-//
-//   - When an entry arrives, a node records a clock sample, which the code calls a receipt: the
-//     entry's time and its own boot clock. A new leader continues from its newest sample, so a
-//     failover loses one network delay and never gains time.
-//   - Samples are stored with the snapshot, and are valid for one boot and time namespace. A leader
-//     without one asks the voters for theirs. If none has one, it falls back to their wall clocks,
-//     as docs/clocks.md describes.
-//   - A follower knows only a lower bound: the time of the last entry that it received before the
-//     entry was committed, plus the time since then, less 0.1% for drift.
-//   - An idle leader writes an empty entry every 5 s, and when a follower returns. This refreshes
-//     the samples and tests the disk.
+// Package [limitd/cluster/internal/clustertime] explains the clock, and why a failover cannot refill a
+// bucket. An idle leader writes an empty entry every 5 s, and when a follower returns. This tells the
+// followers the time, and tests the disk.
 //
 // The date, which calendar limits use, is cluster time plus a replicated offset.
 //

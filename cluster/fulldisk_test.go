@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"limitd/cluster/internal/clustertime"
 	"limitd/fsm"
 	"limitd/internal/base/osutil"
 )
@@ -105,14 +106,14 @@ func TestFullDiskUnderTheSnapshotFileStopsNothing(t *testing.T) {
 		if _, err := n.SaveSnapshot(); err == nil || !strings.Contains(err.Error(), n.replica.snapshots().Path()+": no space left on device") {
 			t.Errorf("a snapshot on a full disk: %v", err)
 		}
-		n.clock.boot.Add(2 * int64(receiptEvery))
+		n.clock.boot.Add(2 * int64(clustertime.SaveEvery))
 		put(t, n, "during") // with a newer receipt
-		if err := n.time.keepReceipt(); !errors.Is(err, unix.ENOSPC) {
+		if err := n.samples.Save(n.replica.snapshots()); !errors.Is(err, unix.ENOSPC) {
 			t.Errorf("a receipt on a full disk: %v", err)
 		}
 		put(t, n, "still going on")
 		drain()
-		if err := n.time.keepReceipt(); err != nil {
+		if err := n.samples.Save(n.replica.snapshots()); err != nil {
 			t.Errorf("a receipt when there is room again: %v", err)
 		}
 		if _, err := n.SaveSnapshot(); err != nil {

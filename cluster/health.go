@@ -25,7 +25,7 @@ type health struct {
 	replica   *replica
 	peers     *peerView
 	lead      *leaderState
-	time      *clusterTime
+	clocks    *voterClocks
 	lease     *readLease
 	proposer  *proposer
 	transfers *transfers

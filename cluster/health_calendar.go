@@ -17,7 +17,7 @@ const (
 // median wall clock, if this node knows both.
 func (hl *health) drift(offset int64) (drift time.Duration, known bool) {
 	if now, ok := hl.lease.touch(); ok {
-		if wall, ok := hl.time.votersWall(now + offset); ok {
+		if wall, ok := hl.clocks.polledWall(now + offset); ok {
 			return time.Duration(now + offset - wall), true
 		}
 	}

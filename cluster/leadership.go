@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/clustertime"
 	"limitd/fsm"
 )
 
@@ -29,7 +30,7 @@ type leaderState struct {
 // leadership is one term in which this node leads. It is published once the node is ready to decide.
 type leadership struct {
 	term  uint64
-	clock atomic.Pointer[leaderClock]
+	clock *clustertime.Leader
 	since int64 // boot clock
 }
 
@@ -77,7 +78,7 @@ func (pr *proposer) takeOver(ctx context.Context) {
 	for {
 		l, err := pr.prepare(ctx)
 		if err == nil && pr.lead.publish(ctx, l) {
-			pr.log.Info("became leader", "term", l.term, "cluster_time", time.Unix(0, l.clock.Load().base).UTC())
+			pr.log.Info("became leader", "term", l.term, "cluster_time", time.Unix(0, l.clock.Base()).UTC())
 			return
 		}
 		if err != nil && ctx.Err() == nil {
@@ -114,18 +115,16 @@ func (pr *proposer) prepare(ctx context.Context) (*leadership, error) {
 	if !pr.lease.outwait(won) {
 		return nil, errClosed
 	}
-	clock, err := pr.time.electClock(ctx)
+	clock, err := pr.time.Elect(ctx, pr.replica.fsm.Time(), pr.replica.fsm.State().Offset)
 	if err != nil {
 		return nil, err
 	}
-	l := &leadership{term: term, since: pr.clock.Boot()}
-	l.clock.Store(clock)
+	l := &leadership{term: term, clock: clock, since: pr.clock.Boot()}
 	return l, pr.firstBatch(ctx, l)
 }
 
-// firstBatch commits the first batch of a leadership, so that all nodes have a
-// receipt of its clock: receipts of another leader's may be ahead of it, by what
-// the new one got later. The first batch ever gives the cluster its id.
+// firstBatch commits the first entry of a leadership. It replaces the followers' samples of the former
+// leader's clock, which may be ahead of this one's. The first entry ever also gives the cluster its ID.
 func (pr *proposer) firstBatch(ctx context.Context, l *leadership) error {
 	select {
 	case pr.turn <- struct{}{}:

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/clustertime"
 )
 
 // readLease decides from Raft's traffic whether the local state is recent enough to
@@ -19,7 +20,7 @@ type readLease struct {
 	peers   *peerView
 	lead    *leaderState
 	formats *formatVersions
-	time    *clusterTime
+	time    *clustertime.Follower
 
 	acks      acks
 	arrivals  arrivals
@@ -31,10 +32,14 @@ type readLease struct {
 func (rl *readLease) touch() (now int64, ok bool) {
 	boot := rl.clock.Boot()
 	if l := rl.lead.current.Load(); l != nil {
-		now, _ := l.clock.Load().at(boot, rl.replica.fsm.Time())
+		now := l.clock.Now(boot, rl.replica.fsm.Time())
 		return now, rl.leaderInTouch(l, boot)
 	}
-	now, ok = rl.time.followerTime(boot)
+	r := rl.replica.raft.Load()
+	if r == nil {
+		return rl.replica.fsm.Time(), false
+	}
+	now, ok = rl.time.Now(boot, rl.replica.fsm.Time(), r.CurrentTerm())
 	return now, ok && rl.followerInTouch(boot)
 }
 
@@ -98,7 +103,8 @@ func (rl *readLease) heard(req *raft.AppendEntriesRequest) {
 	rl.arrivals.heard.Store(boot)
 	word := arrival{rl.peers.port.SentAfter(string(req.RPCHeader.ID), boot), req.LeaderCommitIndex}
 	if len(req.Entries) > 0 && req.LeaderCommitIndex > 0 {
-		rl.time.hearTime(req, rl.arrivals.before(word, boot-int64(rl.cfg.Heartbeat)), boot)
+		earlier := rl.arrivals.before(word, boot-int64(rl.cfg.Heartbeat))
+		rl.time.Observe(req, clustertime.Commit{Index: earlier.commit, SentAfter: earlier.boot}, boot)
 	}
 	if !rl.awake.Paused(boot, int64(rl.cfg.Heartbeat)) && rl.replica.logs.Term.Covers(req.Term, req.LeaderCommitIndex) &&
 		!rl.peers.port.FirstRequest(string(req.RPCHeader.ID)) {

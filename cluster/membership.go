@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/clustertime"
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/peer"
@@ -32,7 +33,7 @@ type membership struct {
 	lease        *readLease
 	transfers    *transfers
 	proposer     *proposer
-	receipts     *receipts
+	samples      *clustertime.Samples
 	startRaft    func(first *raft.Configuration) error
 	rejoinIfAway func() bool
 	ownStatus    func() peerStatus

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/clustertime"
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/peer"
@@ -38,7 +39,9 @@ type Node struct {
 	peers     *peerView
 	lead      *leaderState
 	formats   *formatVersions
-	time      *clusterTime
+	samples   *clustertime.Samples
+	clocks    *voterClocks
+	time      *clustertime.Keeper
 	lease     *readLease
 	proposer  *proposer
 	notices   *notices
@@ -83,13 +86,12 @@ func newNode(cfg Config) *Node {
 		cfg: &n.cfg, log: n.log, replica: n.replica, peers: n.peers, lead: n.lead,
 		reads: ownVersions,
 	}
-	n.time = &clusterTime{
-		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		receipts: receipts{clock: n.clock},
-	}
+	n.samples = clustertime.NewSamples(n.clock)
+	n.clocks = &voterClocks{cfg: &n.cfg, clock: n.clock, replica: n.replica, peers: n.peers, samples: n.samples}
+	n.time = clustertime.NewKeeper(n.clock, n.log, n.samples, n.clocks)
 	n.lease = &readLease{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, replica: n.replica, peers: n.peers,
-		lead: n.lead, formats: n.formats, time: n.time,
+		lead: n.lead, formats: n.formats, time: clustertime.NewFollower(cfg.Heartbeat),
 	}
 	n.failover = &failover{
 		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
@@ -125,7 +127,7 @@ func newNode(cfg Config) *Node {
 	}
 	n.health = &health{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
-		replica: n.replica, peers: n.peers, lead: n.lead, time: n.time, lease: n.lease,
+		replica: n.replica, peers: n.peers, lead: n.lead, clocks: n.clocks, lease: n.lease,
 		proposer: n.proposer, transfers: n.transfers,
 	}
 	n.compactor = &compactor{
@@ -136,7 +138,7 @@ func newNode(cfg Config) *Node {
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
 		replica: n.replica, peers: n.peers, lead: n.lead, formats: n.formats, lease: n.lease,
 		proposer: n.proposer, transfers: n.transfers, startRaft: n.startRaft, ownStatus: n.ownStatus, rejoinIfAway: n.rejoinIfAway,
-		changing: make(chan struct{}, 1), receipts: &n.time.receipts,
+		changing: make(chan struct{}, 1), samples: n.samples,
 	}
 	n.history = &history{
 		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
@@ -231,7 +233,7 @@ func (n *Node) Start() error {
 		Handlers: map[uint8]peer.Handler{
 			peer.KindForward: n.answerForward,
 			peer.KindStatus:  answerStatus(n.ownStatus),
-			peer.KindReceipt: n.time.answerReceipt,
+			peer.KindReceipt: n.clocks.answer,
 			peer.KindChange:  n.members.answerChange,
 			peer.KindInvite:  n.members.answerInvite,
 			peer.KindFound:   n.members.answerFound,
@@ -262,7 +264,7 @@ func (n *Node) Start() error {
 	n.life.background.Go(n.maintain)
 	n.life.background.Go(n.watchService)
 	n.life.background.Go(n.proposeTicks)
-	n.life.background.Go(n.time.keepReceipts)
+	n.life.background.Go(n.saveClockSamples)
 	n.life.background.Go(n.poll)
 	n.life.background.Go(n.history.watch)
 	n.life.background.Go(n.failover.watch)

@@ -17,7 +17,7 @@ import (
 //
 // The package comment says when a node has the lease. For a follower, the commit index must also come
 // from a leader that knew all that was committed before its term, and the follower must know the
-// cluster time, which it learns from an entry (clustertime.go).
+// cluster time, which it learns from an entry (internal/clustertime).
 //
 // Touch is called for each batch of calls, so it takes no lock and allocates nothing.
 func (n *Node) Touch() (now int64, ok bool) { return n.lease.touch() }

@@ -175,3 +175,22 @@ func (n *Node) watchLeader(seen <-chan raft.Observation) {
 		}
 	}
 }
+
+// saveClockSamples keeps a recent clock sample on disk until the node stops.
+func (n *Node) saveClockSamples() {
+	t := time.NewTicker(checkEvery)
+	defer t.Stop()
+	failing := false
+	for {
+		select {
+		case <-n.life.stopping:
+			return
+		case <-t.C:
+		}
+		err := n.samples.Save(n.replica.snapshots())
+		if err != nil && !failing {
+			n.log.Warn("failed to save clock sample; retrying every second", "error", err)
+		}
+		failing = err != nil
+	}
+}

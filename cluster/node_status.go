@@ -85,7 +85,7 @@ func (n *Node) Status() Status {
 		DiskFree: n.health.diskFree.Load(), DiskLow: n.DiskLow(),
 		Ready:          n.lease.inTouch() && (id == "" || n.peers.unroutable.Load() != string(id)),
 		PeerCertExpiry: n.peers.credentials.Load().Expiry(),
-		BoundedClock:   n.time.boundedBases.Load(),
+		BoundedClock:   n.time.IgnoredJumps(),
 		FastElections:  n.failover.campaigns.Load(),
 		Lag:            n.lease.lag(),
 		LogStore:       n.replica.logs.Kind,

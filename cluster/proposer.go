@@ -4,10 +4,10 @@ import (
 	"errors"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/clustertime"
 	"limitd/fsm"
 )
 
@@ -20,7 +20,7 @@ type proposer struct {
 	replica *replica
 	lead    *leaderState
 	formats *formatVersions
-	time    *clusterTime
+	time    *clustertime.Keeper
 	lease   *readLease
 
 	turn      chan struct{} // the proposal lock: holds one token while an entry is decided and in flight
@@ -57,7 +57,7 @@ func (pr *proposer) begin() (fsm.Turn, error) {
 func (pr *proposer) turnOf(l *leadership) fsm.Turn {
 	pr.formats.adoptLevel()
 	s := pr.replica.fsm.State()
-	return fsm.Turn{Base: s.Last, Term: l.term, At: pr.time.batchTime(l, s.T), Version: pr.formats.entryVersion()}
+	return fsm.Turn{Base: s.Last, Term: l.term, At: l.clock.Stamp(s.T), Version: pr.formats.entryVersion()}
 }
 
 // commit implements [Node.Commit].
@@ -127,7 +127,7 @@ func outcomeOf(err error) fsm.Outcome {
 const (
 	// tickEvery is how often an idle leader proposes an empty entry. That refreshes the clock samples
 	// that the next leader will start from, tells followers the time, and tests the disk.
-	tickEvery = 5 * time.Second
+	tickEvery = clustertime.TickEvery
 	// writesDead is how many such intervals a leader may go without a commit.
 	writesDead = 6
 )

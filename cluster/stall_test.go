@@ -269,3 +269,10 @@ func TestWriteAndTruncationUnderWayAreTimed(t *testing.T) {
 		t.Error("both have ended, and it lasts")
 	}
 }
+
+type fixedClock struct {
+	clock.Machine
+	boot int64
+}
+
+func (c *fixedClock) Boot() int64 { return c.boot }
