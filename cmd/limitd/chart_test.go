@@ -5,10 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/spf13/cobra"
-
-	"limitd/internal/cli/rollout"
 )
 
 func TestChartCheckOfTheSettings(t *testing.T) {
@@ -53,38 +49,6 @@ func TestChartCheckOfTheSettings(t *testing.T) {
 			}
 		})
 	}
-}
-
-// The verdicts on a cluster that answers are tested in internal/cli/rollout and e2e/kubernetes.
-func TestChartCheckPassesIfItReachesNoPod(t *testing.T) {
-	out, err := checkPods(t, freeAddress(t))
-	for _, want := range []string{"warning: the quorum and the members were not checked", "cannot connect", "shows none of them ready"} {
-		if err != nil || !strings.Contains(out, want) {
-			t.Errorf("%v; want %q in:\n%s", err, want, out)
-		}
-	}
-}
-
-func TestChartCheckFailsIfAPodRefusesIt(t *testing.T) {
-	for reply, want := range map[string]string{
-		"-WRONGPASS invalid password": "WRONGPASS",
-		"-ERR this port requires TLS": "requires TLS",
-	} {
-		out, err := checkPods(t, freeAddress(t), nodeWithStatus(t, reply, nil))
-		if err == nil || !strings.Contains(err.Error(), want) || out != "" {
-			t.Errorf("%v; want %q, and no warning:\n%s", err, want, out)
-		}
-	}
-}
-
-// checkPods returns the warnings and the verdict on a restart of these pods.
-func checkPods(t *testing.T, addrs ...string) (string, error) {
-	var out strings.Builder
-	cmd := &cobra.Command{}
-	cmd.SetContext(t.Context())
-	cmd.SetErr(&out)
-	err := checkChartCluster(cmd, rollout.Plan{Name: "limitd", Replicas: len(addrs), Restarts: true, Installed: addrs})
-	return out.String(), err
 }
 
 func TestChartHasThePresentAlerts(t *testing.T) {

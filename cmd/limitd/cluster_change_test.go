@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/internal/testutil/clitest"
 	"limitd/resp"
 )
 
@@ -129,7 +130,7 @@ func TestAChangeWithoutAnAnswerIsInDoubt(t *testing.T) {
 			c.Close()
 		}
 	}()
-	for addr, doubt := range map[string]bool{ln.Addr().String(): true, freeAddress(t): false} {
+	for addr, doubt := range map[string]bool{ln.Addr().String(): true, clitest.FreeAddress(t): false} {
 		var out bytes.Buffer
 		code := run(context.Background(), []string{"cluster", "remove", "n2", "--addr", addr}, &out, &out)
 		if code != exitError || strings.Contains(out.String(), "may have been made: see `limitd cluster nodes`") != doubt {

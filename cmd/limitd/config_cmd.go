@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"strings"
 
-	"limitd/internal/config"
-
 	"github.com/spf13/cobra"
+
+	"limitd/internal/cli/cmdutil"
+	"limitd/internal/config"
 )
 
 func newConfig() *cobra.Command {
@@ -15,9 +16,9 @@ func newConfig() *cobra.Command {
 		Use:   "config",
 		Short: "Work with configuration files",
 		Args:  cobra.NoArgs,
-		RunE:  showHelp,
+		RunE:  cmdutil.ShowHelp,
 	}
-	c.AddCommand(newConfigCheck(), newSchema("config", "configuration file", config.Schema))
+	c.AddCommand(newConfigCheck(), cmdutil.NewSchema("config", "configuration file", config.Schema))
 	return c
 }
 
@@ -36,7 +37,7 @@ func newConfigCheck() *cobra.Command {
 		Short: "Validate a configuration file",
 		Example: `  limitd config check cluster.toml
   limitd config check cluster.toml && systemctl restart limitd`,
-		Args: withUsage(cobra.ExactArgs(1)),
+		Args: cmdutil.WithUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(args[0])
 			for _, text := range cfg.Warnings() {
@@ -47,7 +48,7 @@ func newConfigCheck() *cobra.Command {
 				if err != nil {
 					v.Errors = strings.Split(err.Error(), "\n")
 				}
-				return errors.Join(printJSON(cmd.OutOrStdout(), v), err)
+				return errors.Join(cmdutil.PrintJSON(cmd.OutOrStdout(), v), err)
 			}
 			if err != nil {
 				return err

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/internal/base/logging"
+	"limitd/internal/cli/cmdutil"
 	"limitd/internal/server"
 )
 
@@ -48,13 +49,13 @@ With --clock manual, time stands still until RL.TIME ADVANCE moves it, by up to
 				o.HTTPPort, o.GRPCPort = port+devHTTPOffset, port+devGRPCOffset
 			}
 			if len(policies) > 0 {
-				if o.Policies, _, err = loadPolicies(cmd, policies...); err != nil {
+				if o.Policies, _, err = cmdutil.LoadPolicies(cmd, policies...); err != nil {
 					return err
 				}
 			}
 			o.Ready = func(resp, http, grpc string) error {
 				if asJSON {
-					return printJSON(cmd.OutOrStdout(), map[string]any{"resp": resp, "http": "http://" + http, "grpc": grpc})
+					return cmdutil.PrintJSON(cmd.OutOrStdout(), map[string]any{"resp": resp, "http": "http://" + http, "grpc": grpc})
 				}
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "RESP  %s\nHTTP  http://%s\ngRPC  %s\n", resp, http, grpc)
 				return err

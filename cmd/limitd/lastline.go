@@ -28,6 +28,9 @@ func (l *logWriter) Write(b []byte) (int, error) {
 	return l.w.Write(b)
 }
 
+// Unwrap is for cmdutil.IsTerminal.
+func (l *logWriter) Unwrap() io.Writer { return l.w }
+
 // end drops all that is written from now on.
 func (l *logWriter) end() {
 	l.mu.Lock()

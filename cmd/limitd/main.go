@@ -4,8 +4,8 @@
 // `limitd local` a whole cluster on this machine. The other verbs are clients:
 // they speak RESP to a running node, as any Redis client could.
 //
-// This package holds only flags, subcommands and their output. The work is done in
-// internal/config, internal/server, internal/cli/local, internal/client and internal/cli/explain.
+// This package assembles the command tree, and has the subcommands that run and configure a node.
+// The others are in internal/cli: limitcmd, clustercmd, backupcmd and proxycmd.
 //
 // Exit codes, the same for every verb: 0 allowed or done, 1 denied, 2 an error,
 // 3 the node stopped itself because going on would not have been safe.
@@ -17,10 +17,15 @@ import (
 	"io"
 	"os"
 
-	"limitd/internal/server"
-
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/spf13/cobra"
+
+	"limitd/internal/cli/backupcmd"
+	"limitd/internal/cli/clustercmd"
+	"limitd/internal/cli/cmdutil"
+	"limitd/internal/cli/limitcmd"
+	"limitd/internal/cli/proxycmd"
+	"limitd/internal/server"
 )
 
 const (
@@ -29,10 +34,6 @@ const (
 	exitError  = 2
 	exitFatal  = 3
 )
-
-// errDenied ends `limitd throttle` on a denial: an answer, not a failure, so
-// nothing is printed for it.
-var errDenied = errors.New("denied")
 
 // The help lists commands in the order in which they are added.
 func init() { cobra.EnableCommandSorting = false }
@@ -45,7 +46,7 @@ func main() {
 // run is main without the process: it returns the exit code.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root := newRoot()
-	root.SetArgs(quantityIsNoFlag(args))
+	root.SetArgs(limitcmd.QuantityIsNoFlag(args))
 	root.SetOut(stdout)
 	log := &logWriter{w: stderr}
 	root.SetErr(log)
@@ -55,7 +56,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.Is(err, errDenied):
+	case errors.Is(err, cmdutil.ErrDenied):
 		return exitDenied
 	case errors.As(err, &fatal):
 		log.lastLine("this node has stopped itself: " + fatal.Error())
@@ -77,14 +78,14 @@ Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
   redis-cli -p 6380 CL.THROTTLE user:42 15 16 86400   # in another terminal
   limitd explain 100/1m`,
 		Args:          cobra.NoArgs,
-		RunE:          showHelp,
+		RunE:          cmdutil.ShowHelp,
 		Version:       version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	root.SetVersionTemplate(versionLine())
 	root.PersistentPreRun = warnOfMisspeltVariables
-	root.SetFlagErrorFunc(flagError)
+	root.SetFlagErrorFunc(cmdutil.FlagError)
 	group := func(title string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 		for _, c := range commands {
@@ -92,18 +93,17 @@ Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 			root.AddCommand(c)
 		}
 	}
-	group("Run limitd", newLocal(), withChartCheck(newServe()), newProxy(), newDev())
-	group("Move from Redis", newImport(), newMirror())
-	group("Watch the traffic", newTop(), newKeys(), newEvents())
-	group("Try limits and policies", newThrottle(), newTake(), newCheck(), newPolicy(), newExplain(), newSimulate())
-	group("Manage callers", newUsage(), newBan(), newCredit(), newHolds(), newAdjust(), newPurge())
-	group("Operate a cluster", newCluster(), newHealth(), newConfig(), newSecret(), newShard(), newMigrateLog())
-	group("Back up and recover", newBackup(), newSnapshot(), newRecover())
-	root.AddCommand(newVersion(), newIdle())
-	refuseRepeats(root)
+	group("Run limitd", newLocal(), clustercmd.WithChartCheck(newServe()), proxycmd.NewProxy(version), newDev())
+	group("Move from Redis", proxycmd.NewImport(), proxycmd.NewMirror())
+	group("Watch the traffic", limitcmd.NewTop(), limitcmd.NewKeys(), limitcmd.NewEvents())
+	group("Try limits and policies", limitcmd.NewThrottle(), limitcmd.NewTake(), limitcmd.NewCheck(),
+		limitcmd.NewPolicy(), limitcmd.NewExplain(), limitcmd.NewSimulate())
+	group("Manage callers", limitcmd.NewUsage(), limitcmd.NewBan(), limitcmd.NewCredit(),
+		limitcmd.NewHolds(), limitcmd.NewAdjust(), limitcmd.NewPurge())
+	group("Operate a cluster", clustercmd.NewCluster(), clustercmd.NewHealth(), newConfig(), newSecret(),
+		clustercmd.NewShard(), backupcmd.NewMigrateLog())
+	group("Back up and recover", backupcmd.NewBackup(), backupcmd.NewSnapshot(), backupcmd.NewRecover())
+	root.AddCommand(newVersion(), clustercmd.NewIdle())
+	cmdutil.RefuseRepeats(root)
 	return root
 }
-
-// showHelp is what a command does that only holds others. It makes the command
-// runnable, and so its cobra.NoArgs refuses verbs that do not exist.
-func showHelp(cmd *cobra.Command, _ []string) error { return cmd.Help() }

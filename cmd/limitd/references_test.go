@@ -16,6 +16,7 @@ import (
 
 	"limitd/internal/api/prom"
 	"limitd/internal/base/schema"
+	"limitd/internal/cli/clustercmd"
 	"limitd/internal/client"
 	"limitd/internal/config"
 	"limitd/internal/policy"
@@ -112,7 +113,7 @@ func (r *reference) commandLine() {
 	root := newRoot()
 	root.InitDefaultCompletionCmd()
 	connection := pflag.NewFlagSet("", pflag.PanicOnError)
-	newCluster().PersistentFlags().VisitAll(func(f *pflag.Flag) {
+	clustercmd.NewCluster().PersistentFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Name != "json" {
 			connection.AddFlag(f)
 		}

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/tidwall/redcon"
+
+	"limitd/internal/testutil/clitest"
 )
 
 func runLine(t *testing.T, line string) (string, int) {
@@ -23,41 +25,7 @@ func runLine(t *testing.T, line string) (string, int) {
 
 // scriptedNode answers connection commands itself and passes the last argument of others to reply.
 func scriptedNode(t *testing.T, reply func(c net.Conn, last string)) string {
-	return nodeWithStatus(t, "*2\r\n+ready\r\n:1", reply)
-}
-
-func nodeWithStatus(t *testing.T, status string, reply func(c net.Conn, last string)) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
-	go func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			for r := redcon.NewReader(c); ; {
-				cmd, err := r.ReadCommand()
-				if err != nil {
-					break
-				}
-				switch name, last := strings.ToUpper(string(cmd.Args[0])), string(cmd.Args[len(cmd.Args)-1]); {
-				case name == "HELLO":
-					io.WriteString(c, "*0\r\n")
-				case name == "PING":
-					io.WriteString(c, "+PONG\r\n")
-				case name == "RL.CLUSTER" && last == "STATUS":
-					io.WriteString(c, status+"\r\n")
-				default:
-					reply(c, last)
-				}
-			}
-			c.Close()
-		}
-	}()
-	return ln.Addr().String()
+	return clitest.NodeWithStatus(t, "*2\r\n+ready\r\n:1", reply)
 }
 
 func replying(t *testing.T, reply string) string {
@@ -67,7 +35,7 @@ func replying(t *testing.T, reply string) string {
 func TestNextAddressIsTriedOnlyIfNothingRan(t *testing.T) {
 	good := replying(t, "*5\r\n:0\r\n:1\r\n:0\r\n:-1\r\n:1")
 	for first, want := range map[string]int{
-		freeAddress(t):                                            exitOK,
+		clitest.FreeAddress(t):                                    exitOK,
 		replying(t, "-CLUSTERDOWN no"):                            exitOK,
 		replying(t, "-INDOUBT maybe"):                             exitError,
 		scriptedNode(t, func(c net.Conn, _ string) { c.Close() }): exitError,
@@ -81,7 +49,7 @@ func TestNextAddressIsTriedOnlyIfNothingRan(t *testing.T) {
 
 func TestSaveChoosesTheMostCurrentNode(t *testing.T) {
 	node := func(path, status string) string {
-		return nodeWithStatus(t, status, func(c net.Conn, _ string) { io.WriteString(c, "+"+path+"\r\n") })
+		return clitest.NodeWithStatus(t, status, func(c net.Conn, _ string) { io.WriteString(c, "+"+path+"\r\n") })
 	}
 	const status = "*6\r\n+applied_index\r\n:%d\r\n+ready\r\n:%d\r\n+lag_ms\r\n:%d"
 	var (
@@ -89,7 +57,7 @@ func TestSaveChoosesTheMostCurrentNode(t *testing.T) {
 		ahead     = node("ahead", fmt.Sprintf(status, 9, 0, 61_500))
 		restarted = node("restarted", fmt.Sprintf(status, 7, 0, -1))
 		silent    = node("silent", "-NOPERM no")
-		dead      = freeAddress(t)
+		dead      = clitest.FreeAddress(t)
 	)
 	for _, c := range []struct {
 		addresses []string
@@ -180,7 +148,7 @@ func TestOlderNodeTakesADocumentWithoutWarnings(t *testing.T) {
 				"WITHWARNINGS": "-ERR use RL.POLICY SET document [IFVERSION n] [MESSAGE text], with the whole document as one argument",
 			}[last]+"\r\n")
 		})
-		if out, code := runLine(t, "policy "+verb+" "+file+" --addr "+node); code != exitOK || !strings.Contains(out, c.want) || !strings.Contains(out, notCounted) {
+		if out, code := runLine(t, "policy "+verb+" "+file+" --addr "+node); code != exitOK || !strings.Contains(out, c.want) || !strings.Contains(out, "release cannot count the overrides, bans, credits and totals") {
 			t.Errorf("%s: exit %d: %s", verb, code, out)
 		}
 	}

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"limitd/internal/cli/cmdutil"
 )
 
 func TestRepeatedFlags(t *testing.T) {
@@ -29,7 +31,7 @@ func TestRepeatedFlags(t *testing.T) {
 		}
 		var got, want string
 		if err := cmd.ParseFlags(args); err != nil {
-			got = flagError(cmd, err).Error()
+			got = cmdutil.FlagError(cmd, err).Error()
 		}
 		if refused != "" {
 			want = refused + " takes one value, but was given several; run the command once for each"

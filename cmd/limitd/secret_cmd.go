@@ -6,10 +6,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/internal/base/peertls"
+	"limitd/internal/cli/cmdutil"
 )
 
 func newSecret() *cobra.Command {
-	c := &cobra.Command{Use: "secret", Short: "Create cluster secrets", Args: cobra.NoArgs, RunE: showHelp}
+	c := &cobra.Command{Use: "secret", Short: "Create cluster secrets", Args: cobra.NoArgs, RunE: cmdutil.ShowHelp}
 	c.AddCommand(&cobra.Command{
 		Use:   "new",
 		Short: "Print a random secret",

@@ -13,6 +13,7 @@ import (
 	"limitd/cluster"
 	"limitd/fsm"
 	"limitd/internal/base/logging"
+	"limitd/internal/cli/cmdutil"
 	"limitd/internal/config"
 	"limitd/internal/server"
 )
@@ -96,7 +97,7 @@ func flagsFromEnv(flags *pflag.FlagSet, names ...string) error {
 	for _, name := range names {
 		variable := config.Variable(name)
 		if text := os.Getenv(variable); text != "" && !flags.Changed(name) && flags.Set(name, text) != nil {
-			return fmt.Errorf("%s: expected %s", variable, flagTypes[flags.Lookup(name).Value.Type()])
+			return fmt.Errorf("%s: expected %s", variable, cmdutil.FlagTypes[flags.Lookup(name).Value.Type()])
 		}
 	}
 	return nil
@@ -115,7 +116,7 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 		w.json = format == "json"
 	}
 	// A misspelt variable may be the cause of err.
-	logUnknownVariables(logging.New(cmd.ErrOrStderr(), format, slog.LevelWarn), cmd.Flags(), append(serveVariables(), r.Named...))
+	cmdutil.LogUnknownVariables(logging.New(cmd.ErrOrStderr(), format, slog.LevelWarn), cmd.Flags(), append(serveVariables(), r.Named...))
 	if err != nil {
 		return err
 	}

@@ -3,25 +3,11 @@ package main
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"limitd/proc/ports"
 )
-
-// freeAddress is a loopback address that nobody else gets until the test ends.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	r, err := ports.Reserve(ports.Loopback, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(r.Close)
-	return fmt.Sprintf("127.0.0.1:%d", r.Port)
-}
 
 func TestLabFlagsAreHidden(t *testing.T) {
 	c := newServe()

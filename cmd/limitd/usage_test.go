@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"limitd/internal/testutil/clitest"
 )
 
 func TestEveryFlagNamesItsType(t *testing.T) {
@@ -31,7 +33,7 @@ func TestEveryFlagNamesItsType(t *testing.T) {
 
 func TestErrorsAreNotRawLibraryErrors(t *testing.T) {
 	t.Chdir(t.TempDir())
-	closed := freeAddress(t)
+	closed := clitest.FreeAddress(t)
 	for args, want := range map[string]string{
 		"explain":                          "wrong number of arguments; usage: limitd explain LIMIT [LIMIT ...] [flags]",
 		"take --cost 99999999999999999999": `invalid value "99999999999999999999" for --cost: out of range`,

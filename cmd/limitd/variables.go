@@ -1,39 +1,16 @@
 package main
 
-// Warnings about LIMITD_ variables that have no effect. They are not errors, because the environment
-// is shared with other programs and other releases. They never quote a value.
-
 import (
-	"log/slog"
-	"os"
-	"regexp"
-	"slices"
-	"strings"
-
-	"github.com/agnivade/levenshtein"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"limitd/internal/cli/redisimport"
-	"limitd/internal/client"
+	"limitd/internal/cli/cmdutil"
 	"limitd/internal/config"
 )
 
-// clientVariables are those of the subcommands and the SDKs.
-var clientVariables = []string{
-	client.EnvAddr, client.EnvUser, client.EnvPassword, client.EnvPasswordFile, redisimport.EnvUser, redisimport.EnvPassword,
-	"LIMITD_TLS", "LIMITD_CACERT", "LIMITD_CERT", "LIMITD_KEY", "LIMITD_SNI", "LIMITD_BIN", "LIMITD_POLICY", "LIMITD_HOLD_SECONDS",
-}
-
-// automaticVariable matches a NAME=value that no operator wrote.
-var automaticVariable = regexp.MustCompile(`^LIMITD_(` +
-	`(\w+_)?(SERVICE_HOST=|SERVICE_PORT[_=]|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)[_=])` + // Kubernetes, for each Service
-	`|(LISTEN=0\.0\.0\.0:6380|HTTP_LISTEN=0\.0\.0\.0:8380|DATA_DIR=/data/limitd)$` + // deploy/Dockerfile
-	`|CHART_|TEST_)`)
-
 // serveVariables returns the variables that may be set beside a node.
 func serveVariables() []string {
-	names := append(config.Variables(), clientVariables...)
+	names := append(config.Variables(), cmdutil.ClientVariables...)
 	newServe().Flags().VisitAll(func(flag *pflag.Flag) {
 		if !flag.Hidden {
 			names = append(names, config.Variable(flag.Name))
@@ -42,61 +19,16 @@ func serveVariables() []string {
 	return names
 }
 
-// unknownVariables returns the LIMITD_ variables that have a value and are not known.
-func unknownVariables(known []string) (names []string) {
-	for _, entry := range os.Environ() {
-		name, value, _ := strings.Cut(entry, "=")
-		if value == "" || !strings.HasPrefix(strings.ToUpper(name), "LIMITD_") {
-			continue
-		}
-		if !slices.Contains(known, name) && !automaticVariable.MatchString(entry) {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
-// nearestVariable returns the known name that differs by a typing error, or else by missing words; or "".
-func nearestVariable(name string, known []string) string {
-	name = strings.ToUpper(name)
-	distance := func(other string) int { return levenshtein.ComputeDistance(name, other) }
-	words := strings.TrimPrefix(name, "LIMITD")
-	near := slices.DeleteFunc(slices.Clone(known), func(other string) bool {
-		return distance(other) > 1+len(words)/5 && !strings.Contains(other+"_", words+"_")
-	})
-	if len(near) == 0 {
-		return ""
-	}
-	return slices.MinFunc(near, func(a, b string) int { return distance(a) - distance(b) })
-}
-
-// logUnknownVariables warns of each variable that a node or a proxy does not read.
-func logUnknownVariables(log *slog.Logger, flags *pflag.FlagSet, known []string) {
-	for _, name := range unknownVariables(known) {
-		advice := nearestVariable(name, known)
-		flags.VisitAll(func(flag *pflag.Flag) {
-			if config.Variable(flag.Name) == name {
-				advice = "--" + flag.Name
-			}
-		})
-		fields := []any{"name", name}
-		if advice != "" {
-			fields = append(fields, "did_you_mean", advice)
-		}
-		log.Warn("ignoring an unknown variable", fields...)
-	}
-}
-
 // warnOfMisspeltVariables is for the other subcommands. They run in the environment of a node or an
 // application, so they mention only a name that is close to one of their own.
 func warnOfMisspeltVariables(cmd *cobra.Command, _ []string) {
 	if cmd.Name() == "serve" || cmd.Name() == "proxy" {
 		return
 	}
-	own := append([]string{config.EnvClusterSecret}, clientVariables...)
-	for _, name := range unknownVariables(serveVariables()) {
-		if nearest := nearestVariable(name, own); nearest != "" {
-			warn(cmd, "ignoring the unknown variable "+name+"; did you mean "+nearest+"?")
+	own := append([]string{config.EnvClusterSecret}, cmdutil.ClientVariables...)
+	for _, name := range cmdutil.UnknownVariables(serveVariables()) {
+		if nearest := cmdutil.NearestVariable(name, own); nearest != "" {
+			cmdutil.Warn(cmd, "ignoring the unknown variable "+name+"; did you mean "+nearest+"?")
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"limitd/internal/cli/cmdutil"
 )
 
 // version of limitd, as CHANGELOG.md counts it.
@@ -22,7 +24,7 @@ func newVersion() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			platform := runtime.GOOS + "/" + runtime.GOARCH
 			if asJSON {
-				return printJSON(cmd.OutOrStdout(), map[string]string{
+				return cmdutil.PrintJSON(cmd.OutOrStdout(), map[string]string{
 					"version": version, "go": runtime.Version(), "platform": platform, "revision": strings.TrimSpace(revision()),
 				})
 			}

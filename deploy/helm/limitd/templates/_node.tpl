@@ -44,7 +44,7 @@ spec:
         # For subcommands under kubectl exec.
         - {name: LIMITD_ADDR, value: "$(POD_NAME).{{ include "limitd.domain" . }}:6380"}
         {{- include "limitd.loginEnv" . | nindent 8 }}
-        # See cmd/limitd/chart_config.go.
+        # See internal/cli/clustercmd/chart_config.go.
         - {name: LIMITD_CHART_LAST_CONFIG, value: /data/last-config.toml}
         - {name: LIMITD_CHART_SHARED_CONFIG, value: /etc/limitd/config/shared.toml}
         {{- include "limitd.featureLevelEnv" . | nindent 8 }}
