@@ -32,16 +32,31 @@ func TestManualLinksResolve(t *testing.T) {
 	}
 }
 
+// layeredPackages returns the packages in ARCHITECTURE.md's table of layers, with a/{b, c} expanded.
+func layeredPackages(t *testing.T) (all []string) {
+	_, section, _ := strings.Cut(framework.ReadText(t, "../../ARCHITECTURE.md"), "\n### Layers\n")
+	section, _, _ = strings.Cut(section, "|\n\n")
+	for _, m := range regexp.MustCompile("`([^`{]+)(?:{(.*?)})?`").FindAllStringSubmatch(section, -1) {
+		for name := range strings.SplitSeq(m[2], ", ") {
+			all = append(all, m[1]+name)
+		}
+	}
+	return all
+}
+
 func TestManualMapMatchesTheTree(t *testing.T) {
-	rows := regexp.MustCompile("(?m)^\\| `([a-z0-9/]+?)(/\\.\\.\\.)?` \\|").FindAllStringSubmatch(framework.ReadText(t, "../../ARCHITECTURE.md"), -1)
+	rows := layeredPackages(t)
 	rowOf := func(pkg string) int {
-		return slices.IndexFunc(rows, func(m []string) bool { return pkg == m[1] || m[2] != "" && strings.HasPrefix(pkg, m[1]+"/") })
+		return slices.IndexFunc(rows, func(row string) bool {
+			tree, isTree := strings.CutSuffix(row, "...")
+			return pkg == row || (isTree && strings.HasPrefix(pkg+"/", tree))
+		})
 	}
 	used := map[int]bool{}
 	for _, file := range framework.ProjectFiles(t, ".go") {
 		row := rowOf(strings.TrimPrefix(filepath.Dir(file), "../../"))
 		if used[row] = true; row < 0 {
-			t.Errorf("ARCHITECTURE.md has no row for %s", file)
+			t.Errorf("ARCHITECTURE.md has no layer for %s", file)
 		}
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
 		if err != nil {
@@ -50,13 +65,13 @@ func TestManualMapMatchesTheTree(t *testing.T) {
 		for _, spec := range parsed.Imports {
 			pkg, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), "limitd/")
 			if ours && rowOf(pkg) < row && !strings.HasSuffix(file, "_test.go") {
-				t.Errorf("%s imports %s, which is above it in ARCHITECTURE.md", file, pkg)
+				t.Errorf("%s imports %s, which is listed before it in ARCHITECTURE.md", file, pkg)
 			}
 		}
 	}
-	for i, m := range rows {
+	for i, row := range rows {
 		if !used[i] {
-			t.Errorf("ARCHITECTURE.md lists %s, which does not exist", m[1])
+			t.Errorf("ARCHITECTURE.md lists %s, which does not exist", row)
 		}
 	}
 }
