@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,10 @@ import (
 )
 
 const maxCopy = time.Second
+
+// copyGCPercent trades memory for a shorter pause. The copy allocates for each command.
+// The setting is process-wide, which is safe because only the command line runs a switch.
+const copyGCPercent = 400
 
 // exact is the copy of the keys that match --exact.
 type exact struct {
@@ -40,6 +45,7 @@ func (s *Stores) newExact(ctx context.Context, v *survey, o Options) exact {
 
 // run imports each database, and sums the reports. Copied includes the replaced keys.
 func (e exact) run(ctx context.Context) (redisimport.Report, error) {
+	defer debug.SetGCPercent(debug.SetGCPercent(copyGCPercent))
 	sum := redisimport.Report{Unmatched: slices.Clone(e.Match), Missed: map[string]int{}}
 	for _, db := range e.databases {
 		e.Source.DB, e.DB = db, db
@@ -87,6 +93,7 @@ func (e exact) rehearse(ctx context.Context, fence []any) error {
 		return err
 	}
 	e.DryRun, e.Prune = true, true
+	e.ReadAhead = true // as in the copy that this times
 	began := time.Now()
 	r, err := e.run(ctx)
 	if took := time.Since(began); err == nil && took > maxCopy {
@@ -100,5 +107,6 @@ func (e exact) rehearse(ctx context.Context, fence []any) error {
 // copy makes the keys what they are in Redis.
 func (e exact) copy(ctx context.Context, fence []any) (redisimport.Report, error) {
 	e.KeysOnly, e.Prune, e.Fence = true, true, fence
+	e.ReadAhead = true
 	return e.run(ctx)
 }

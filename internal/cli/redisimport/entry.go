@@ -132,10 +132,10 @@ func (e *entry) equals(items []string, expires time.Time) bool {
 	switch {
 	case e.expires.Sub(expires).Abs() > sameExpiry:
 		return false
-	case e.kind == cellKind:
+	case e.kind == cellKind, slices.Equal(e.items, items):
 		return true
 	case e.kind == listKind:
-		return slices.Equal(e.items, items)
+		return false
 	}
 	return maps.Equal(e.kind.elements(e.items), e.kind.elements(items))
 }

@@ -5,6 +5,7 @@
 package redisimport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,10 @@ type Options struct {
 	KeysOnly bool     // leave out functions, the history and the search for missed and stale keys
 	DryRun   bool
 	Progress func(*Report) // called after each batch, unless it is nil
+
+	// ReadAhead reads the next batch while limitd takes the previous one. That is faster, but the values
+	// are older when they arrive, so it suits a source whose writers are paused.
+	ReadAhead bool
 
 	// Fence, if set, is the first command of each transaction that changes a key. It can abort the transaction.
 	Fence []any
@@ -89,6 +94,9 @@ type run struct {
 	report  *Report
 	unused  []string        // the patterns that have not matched yet
 	found   map[string]bool // the matching keys so far, because SCAN can repeat one; false if it has expired
+
+	storing []*entry   // the batch that limitd is taking, if any
+	stored  chan error // its result
 }
 
 // Run imports the matching keys. After an error, the report covers the batches before it.
@@ -100,6 +108,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		report:  &Report{Reasons: []*Skipped{}, Missed: map[string]int{}},
 		unused:  slices.Clone(o.Match),
 		found:   map[string]bool{},
+		stored:  make(chan error, 1),
 	}
 	return r.report, r.importAll(ctx)
 }
@@ -120,7 +129,8 @@ func (r *run) importAll(ctx context.Context) error {
 		from := &reader{addr: m.addr, redis: r.Source.connect(m.addr), cell: r.Cell}
 		defer from.redis.Close()
 		readers = append(readers, from)
-		if err := r.importNode(ctx, from); err != nil {
+		err := r.importNode(ctx, from)
+		if err := cmp.Or(r.finishStore(), err); err != nil {
 			return err
 		}
 	}
@@ -230,12 +240,38 @@ func (r *run) importKeys(ctx context.Context, from *reader, keys []string) error
 			return sourceError(from.addr, err)
 		}
 		for _, part := range batches(batch, maxBatchBytes, (*entry).bytes) {
-			if err := r.store(ctx, part); err != nil {
+			if err := r.beginStore(ctx, part); err != nil {
 				return err
 			}
-			r.report.add(part)
 		}
 	}
+	return nil
+}
+
+// beginStore stores a batch after the previous one. With ReadAhead, it does not wait for the result.
+func (r *run) beginStore(ctx context.Context, entries []*entry) error {
+	if err := r.finishStore(); err != nil {
+		return err
+	}
+	r.storing = entries
+	go func() { r.stored <- r.store(ctx, entries) }()
+	if r.ReadAhead {
+		return nil
+	}
+	return r.finishStore()
+}
+
+// finishStore waits for the batch that is being stored, if any, and adds it to the report.
+func (r *run) finishStore() error {
+	entries := r.storing
+	if entries == nil {
+		return nil
+	}
+	r.storing = nil
+	if err := <-r.stored; err != nil {
+		return err
+	}
+	r.report.add(entries)
 	for _, e := range entries {
 		r.found[e.key] = e.outcome != expired
 	}
