@@ -21,8 +21,8 @@
 //
 // # The invariant
 //
-// A new leader's clock starts at or after the applied time. It is not ahead of the clock that stamped
-// its sample, had that clock kept running.
+// A new leader's clock starts at or after the applied time. Apart from drift, it is not ahead of the
+// furthest clock of the earlier leaders, had those kept running.
 //
 // The first half is enforced with a maximum. A leader applies all earlier entries before it sets its
 // clock, so it also knows every charge that was committed. The second half holds because an entry is
@@ -46,15 +46,19 @@
 // # The bound
 //
 // A failover loses the time between the stamp and the sample. That is normally one network delay and
-// one write, and longer for a node that was catching up. Apart from drift, a failover can gain only
-// what an earlier one has lost, if its sample comes from the leader before that one.
+// one write, and longer for a node that was catching up. If B dies before C has a sample of B's clock,
+// C continues from A's. That regains the 2 ms that B lost, and no more.
 //
 // Boot clocks are trusted, so the new leader's drift since its sample passes into cluster time. An idle
-// leader writes an entry after each [TickEvery] to keep that short: 5 s at 100 ppm is 0.5 ms. If a
-// faulty boot clock jumps ahead on a leader, or between a sample and an election, cluster time
+// leader writes an entry after each [TickEvery] to keep that short: 5 s at 100 ppm is 0.5 ms. After a
+// restart, the sample can be as old as [SaveEvery] plus the outage.
+//
+// If a faulty boot clock jumps ahead on a leader, or between a sample and an election, cluster time
 // follows it. Only a jump of over 400 days is ignored.
 //
 // # Without a sample
+//
+// A new cluster starts at the median of the voters' wall clocks.
 //
 // [Samples] are saved to disk, so they outlast a restart, but not a reboot. A new leader without one
 // uses those of the other voters. If none that answers has one, only wall clocks can tell how long
@@ -65,4 +69,5 @@
 //
 // A follower may deny calls, so it needs the time too. An estimate that lags would deny a call whose
 // token has returned. A [Follower] therefore takes only recent stamps, and says when it has none.
+// A new leader cannot wait for a recent one, so [Samples] take any stamp of the current term.
 package clustertime

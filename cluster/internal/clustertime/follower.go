@@ -28,7 +28,7 @@ func NewFollower(heartbeat time.Duration) *Follower { return &Follower{heartbeat
 // Commit is a commit index that the leader has sent.
 type Commit struct {
 	Index     uint64
-	SentAfter int64 // on this node's boot clock
+	SentAfter int64 // the earliest time at which it can have been sent, on this node's boot clock
 }
 
 // Observe takes a sample from a request that arrived at boot, if it has a recent entry.

@@ -46,11 +46,11 @@ func NewKeeper(c clock.Clock, log *slog.Logger, samples *Samples, voters Voters)
 func (k *Keeper) IgnoredJumps() uint64 { return k.ignored.Load() }
 
 // Elect returns the clock of a new leader, which must have applied all earlier entries. offset is the
-// cluster's date minus its time. The clock starts from the first of these that applies:
+// date that calendar limits use, minus cluster time. The clock starts from the first of these that applies:
 //
 //  1. This node's sample.
 //  2. In a new cluster, the median of the voters' wall clocks.
-//  3. The latest time that the voters' samples give.
+//  3. The latest time that the voters' samples give, because each is a lower bound.
 //  4. The lowest wall clock of the voters, because that refills the least.
 func (k *Keeper) Elect(ctx context.Context, applied, offset int64) (*Leader, error) {
 	boot := k.clock.Boot()

@@ -35,6 +35,7 @@ func NewSamples(c clock.Clock) *Samples { return &Samples{clock: c} }
 
 // Record takes a sample from an entry that has just arrived. The entry must be of the current term. An
 // older one may be from before a power cut, and cluster time would then omit the whole outage.
+// Term 0 is for the time at which a founder starts a cluster.
 //
 // An earlier stamp replaces a later one only if it is from a newer leader. The former leader's clock
 // may have been wrong, and its last entries may never be committed.
