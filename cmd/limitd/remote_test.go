@@ -133,6 +133,7 @@ func TestServeCheckWritesNothing(t *testing.T) {
 
 // The node answers as 0.3.0 does.
 func TestOlderNodeTakesADocumentWithoutWarnings(t *testing.T) {
+	const notCounted = "this node's release cannot count the overrides, bans, credits and totals that a change affects"
 	const stored, next = `policy.a.rule = [{name = "r", limits = "1/1s"}]`, `policy.a.rule = [{name = "s", limits = "1/1s"}]`
 	file := filepath.Join(t.TempDir(), "next.toml")
 	if err := os.WriteFile(file, []byte(next), 0o600); err != nil {
@@ -148,7 +149,7 @@ func TestOlderNodeTakesADocumentWithoutWarnings(t *testing.T) {
 				"WITHWARNINGS": "-ERR use RL.POLICY SET document [IFVERSION n] [MESSAGE text], with the whole document as one argument",
 			}[last]+"\r\n")
 		})
-		if out, code := runLine(t, "policy "+verb+" "+file+" --addr "+node); code != exitOK || !strings.Contains(out, c.want) || !strings.Contains(out, "release cannot count the overrides, bans, credits and totals") {
+		if out, code := runLine(t, "policy "+verb+" "+file+" --addr "+node); code != exitOK || !strings.Contains(out, c.want) || !strings.Contains(out, notCounted) {
 			t.Errorf("%s: exit %d: %s", verb, code, out)
 		}
 	}

@@ -57,7 +57,8 @@ func (k *Keeper) Elect(ctx context.Context, applied, offset int64) (*Leader, err
 	at, ok := k.samples.estimate(boot)
 	if !ok {
 		var err error
-		if at, err = k.askVoters(ctx, applied, offset); err != nil {
+		at, err = k.askVoters(ctx, applied, offset)
+		if err != nil {
 			return nil, err
 		}
 		boot = k.clock.Boot() // after the answers, so that the wait for them is not counted twice

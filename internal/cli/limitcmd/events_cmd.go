@@ -69,7 +69,10 @@ func (c *remote) printEvents(cmd *cobra.Command, call []any, after int64, follow
 		if err != nil || !more && !follow {
 			return err
 		}
-		if after, answered, options = page.Number("next"), true, nil; !more {
+		after = page.Number("next")
+		answered = true
+		options = nil
+		if !more {
 			options = []any{"WAIT", followWait.String()}
 		}
 	}
