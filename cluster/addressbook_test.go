@@ -1,12 +1,15 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/replica"
 )
 
 func TestClusterReturnsOnOtherAddresses(t *testing.T) {
@@ -31,12 +34,12 @@ func TestClusterReturnsOnOtherAddresses(t *testing.T) {
 				put(t, c.leader(), "after")
 				for _, tn := range c.nodes {
 					eventually(t, tn.cfg.ID+" has both writes and all new addresses", func() bool {
-						newest, committed := tn.replica.newestConfiguration()
-						outdated := slices.ContainsFunc(newest.servers, func(s raft.Server) bool {
-							m, _ := tn.cfg.member(name(s))
+						newest, committed := tn.replica.NewestConfiguration()
+						outdated := slices.ContainsFunc(newest.Servers, func(s raft.Server) bool {
+							m, _ := env.FindMember(tn.cfg.Members, replica.NodeID(s))
 							return m.Peer != string(s.Address)
 						})
-						return committed && !outdated && len(tn.replica.moves()) == 0 && has(tn, "before") && has(tn, "after")
+						return committed && !outdated && len(tn.replica.Moves()) == 0 && has(tn, "before") && has(tn, "after")
 					})
 				}
 			})
@@ -54,19 +57,19 @@ func TestMemberTakesTheAddressOfOneThatIsAway(t *testing.T) {
 		c.stop()
 		members, away := slices.Clone(c.nodes[0].cfg.Members), c.nodes[2]
 		members[0].Peer, members[1].Peer, members[2].Peer = members[2].Peer, freeAddr(), freeAddr()
-		lost := away.replica.raftID
+		lost := away.replica.RaftID
 		for _, tn := range c.nodes[:2] {
 			tn.cfg.Members = members
 			c.start(tn)
 		}
 		registered := func(tn *testNode) bool {
-			s, _ := findServer(c.nodes[1].replica.configuration().Servers, tn.replica.raftID)
-			return string(s.Address) == tn.cfg.self().Peer && s.Suffrage == raft.Voter
+			s, _ := replica.FindServer(c.nodes[1].replica.Configuration().Servers, tn.replica.RaftID)
+			return string(s.Address) == tn.self().Peer && s.Suffrage == raft.Voter
 		}
 		eventually(t, "both have registered", func() bool { return registered(c.nodes[0]) && registered(c.nodes[1]) })
 		away.cfg.Members, away.cfg.DataDir = members, t.TempDir()
 		c.start(away)
-		eventually(t, "the empty node replaces its member", func() bool { return away.replica.raftID != lost && registered(away) && has(away, "before") })
+		eventually(t, "the empty node replaces its member", func() bool { return away.replica.RaftID != lost && registered(away) && has(away, "before") })
 	})
 }
 
@@ -78,11 +81,10 @@ func TestParkedMemberGetsTheAddressOfOneThatIsAway(t *testing.T) {
 		c := startTestCluster(t, 3)
 		l := c.leader()
 		mover, away := c.others(l)[0], c.others(l)[1]
-		taken := away.cfg.self().Peer
-		base, _ := l.replica.newestConfiguration()
-		s, _ := findServer(base.servers, mover.replica.raftID)
+		taken := away.self().Peer
+		parked := raft.ServerAddress(strings.Replace(taken, ":", ":0", 1))
 		mover.Close()
-		if err := l.members.vacate(t.Context(), base, s, taken); !errors.Is(err, ErrNotNow) {
+		if err := l.replica.Raft().AddVoter(mover.replica.ServerID(), parked, 0, 0).Error(); err != nil {
 			t.Fatal(err)
 		}
 		away.Close()
@@ -96,7 +98,7 @@ func TestParkedMemberGetsTheAddressOfOneThatIsAway(t *testing.T) {
 		}
 		c.start(mover)
 		eventually(t, "it registers", func() bool {
-			s, _ := findServer(l.replica.configuration().Servers, mover.replica.raftID)
+			s, _ := replica.FindServer(l.replica.Configuration().Servers, mover.replica.RaftID)
 			return string(s.Address) == taken
 		})
 	})
@@ -110,7 +112,7 @@ func TestRaftNeverReachesAnotherMemberThanItMeans(t *testing.T) {
 		put(t, l, "k") // the pools have connections to both
 		req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 		send := func(to *testNode, at *testNode) error {
-			return l.replica.trans.appendEntries(to.replica.serverID(), raft.ServerAddress(at.cfg.self().Peer), req, &raft.AppendEntriesResponse{})
+			return l.replica.Transport.AppendEntries(to.replica.ServerID(), raft.ServerAddress(at.self().Peer), req, &raft.AppendEntriesResponse{})
 		}
 		if err := send(a, a); err != nil {
 			t.Fatal(err)

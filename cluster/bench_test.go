@@ -26,7 +26,7 @@ func tcpAddr(b *testing.B) string {
 func overTCP(b *testing.B) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Network = nil
-		cfg.Members[slices.Index(cfg.Members, cfg.self())].Peer = tcpAddr(b)
+		cfg.Members[slices.Index(cfg.Members, advice(*cfg).self())].Peer = tcpAddr(b)
 	}
 }
 

@@ -14,15 +14,15 @@ func (n *Node) Broadcast(payload []byte, timeout time.Duration) map[string][]byt
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	replies := map[string][]byte{}
-	for _, s := range n.replica.configuration().Servers {
-		if s.ID == n.replica.serverID() {
+	for _, s := range n.replica.Configuration().Servers {
+		if s.ID == n.replica.ServerID() {
 			continue
 		}
-		if n.replica.isSpare(s) && !n.peers.heardLately(s.ID) {
+		if n.replica.IsSpare(s) && !n.peers.HeardLately(s.ID) {
 			continue // a replaced node stays listed for a while
 		}
 		all.Go(func() {
-			reply, _ := n.peers.port.Call(n.replica.addressOf(s), peer.KindForward, payload, timeout)
+			reply, _ := n.peers.Port.Call(n.replica.AddressOf(s), peer.KindForward, payload, timeout)
 			mu.Lock()
 			defer mu.Unlock()
 			replies[datadir.NodeID(string(s.ID))] = reply

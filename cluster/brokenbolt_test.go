@@ -3,9 +3,9 @@ package cluster
 import (
 	"sync"
 
-	"limitd/cluster/internal/logstore"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/logstore"
 )
 
 // brokenBolt is a bolt file that fails as told.
@@ -58,7 +58,8 @@ func (b *brokenBolt) read() {
 }
 
 func (b *brokenBolt) FirstIndex() (uint64, error) { b.read(); return b.Backend.FirstIndex() }
-func (b *brokenBolt) LastIndex() (uint64, error)  { b.read(); return b.Backend.LastIndex() }
+
+func (b *brokenBolt) LastIndex() (uint64, error) { b.read(); return b.Backend.LastIndex() }
 
 func (b *brokenBolt) GetLog(i uint64, l *raft.Log) error {
 	b.read()

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 
 	"limitd/cluster/internal/peer"
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 )
 
 // movedClock is the test's clock, moved by hand: what is added to its boot
@@ -26,7 +26,9 @@ type movedClock struct {
 }
 
 func (c *movedClock) Boot() int64 { return uptime() + c.boot.Load() }
+
 func (c *movedClock) Wall() int64 { return time.Now().UnixNano() + c.wall.Load() }
+
 func (c *movedClock) BootID() string {
 	if c.bootID == "" {
 		return "boot-1"
@@ -44,6 +46,20 @@ type testNode struct {
 	mu   sync.Mutex
 	died error // the reason given to Fatal
 	out  error // the reason given to Removed
+}
+
+func (tn *testNode) self() Member { return advice(tn.cfg).self() }
+
+// acknowledge tells a leader that a follower has its log up to match.
+func (n *Node) acknowledge(id raft.ServerID, term, match uint64) {
+	n.lease.Acknowledged(id, &raft.AppendEntriesRequest{Term: term, PrevLogEntry: match}, n.clock.Boot())
+}
+
+// takeTurn takes the proposal lock, which Abort releases.
+func (tn *testNode) takeTurn() {
+	if _, err := tn.Begin(); err != nil {
+		tn.cluster.t.Fatal(err)
+	}
 }
 
 func (tn *testNode) fatalReason() error {
@@ -124,7 +140,7 @@ func startTestCluster(t testing.TB, n int, change ...func(*Config)) *testCluster
 	}
 	for _, tn := range c.nodes { // a leader needs only a quorum of them
 		eventually(t, tn.cfg.ID+" to receive the log", func() bool {
-			r := tn.replica.raft.Load()
+			r := tn.replica.Raft()
 			return r != nil && r.LastIndex() > 0
 		})
 	}
@@ -162,7 +178,7 @@ func (c *testCluster) running(but *testNode) []*Node {
 	defer c.mu.Unlock()
 	var up []*Node
 	for _, tn := range c.nodes {
-		if tn != but && tn.Node != nil && !tn.life.isStopping() {
+		if tn != but && tn.Node != nil && !tn.life.IsStopping() {
 			up = append(up, tn.Node)
 		}
 	}
@@ -221,25 +237,25 @@ var errCut = errors.New("cut")
 func (c *testCluster) sever(tn *testNode) {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		eventually(c.t, n.cfg.ID+" to run raft", func() bool { return n.replica.raft.Load() != nil })
+		eventually(c.t, n.cfg.ID+" to run raft", func() bool { return n.replica.Raft() != nil })
 	}
 	all := func(raft.ServerID) error { return errCut }
-	tn.replica.trans.cut.Store(&all)
+	tn.replica.Transport.Cut.Store(&all)
 	for _, o := range c.others(tn) {
 		one := func(id raft.ServerID) error {
-			if id == tn.replica.serverID() {
+			if id == tn.replica.ServerID() {
 				return errCut
 			}
 			return nil
 		}
-		o.replica.trans.cut.Store(&one)
+		o.replica.Transport.Cut.Store(&one)
 	}
 }
 
 func (c *testCluster) heal() {
 	for _, tn := range c.nodes {
-		if tn.replica.raft.Load() != nil {
-			tn.replica.trans.cut.Store(nil)
+		if tn.replica.Raft() != nil {
+			tn.replica.Transport.Cut.Store(nil)
 		}
 	}
 }
@@ -289,14 +305,7 @@ func has(n *testNode, key string) bool {
 }
 
 // eventually polls until ok, for as long as a test may wait.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(testPatience); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited %s for %s", testPatience, what)
-		}
-	}
-}
+var eventually = testenv.Poller(testPatience, 2*time.Millisecond)
 
 // startPeers runs a peer port until the test ends.
 func startPeers(t testing.TB, raftID string, change ...func(*peer.Config)) *peer.Port {
@@ -319,22 +328,4 @@ func startPeers(t testing.TB, raftID string, change ...func(*peer.Config)) *peer
 	}
 	t.Cleanup(func() { p.Close() })
 	return p
-}
-
-// lockedBuffer is a log that several goroutines write.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }

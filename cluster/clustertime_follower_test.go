@@ -17,11 +17,11 @@ func lag(t *testing.T, l, f *testNode) time.Duration {
 	t.Helper()
 	var behind time.Duration
 	eventually(t, f.cfg.ID+" to know the time", func() bool {
-		reign := l.lead.reign()
+		reign := l.lead.Active()
 		before, _ := l.Touch()
 		ft, ok := f.Touch()
 		after, _ := l.Touch()
-		if reign == nil || l.lead.reign() != reign { // elsewhere by now
+		if reign == nil || l.lead.Active() != reign { // elsewhere by now
 			l = l.cluster.leader()
 			return false
 		}
@@ -61,7 +61,7 @@ func TestFollowerThatWasAwayDoesNotDenyByAnOldTime(t *testing.T) {
 		f := c.others(l)[0]
 		f.Close()
 		put(t, l, "a")
-		const away = tickEvery / 2
+		const away = clustertime.TickEvery / 2
 		for _, n := range c.nodes {
 			n.clock.boot.Add(int64(away))
 		}
@@ -93,22 +93,20 @@ func TestLeaderTellsTheTimeToWhoCameBack(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 1)
 		n := c.leader()
-		n.proposer.tick()
+		n.proposer.Tick()
 		last := n.FSM().State().Last
-		n.lease.acks.lose("n2", n.replica.raft.Load().CurrentTerm())
-		if n.proposer.tick(); n.FSM().State().Last != last {
+		n.lease.Failed("n2", n.replica.Raft().CurrentTerm())
+		if n.proposer.Tick(); n.FSM().State().Last != last {
 			t.Error("a tick though nobody came back")
 		}
-		if term := n.replica.raft.Load().CurrentTerm(); !n.lease.acks.regain("n2", term) || n.lease.acks.regain("n2", term) {
-			t.Error("who was lost does not come back once")
-		}
-		n.lease.returned.Store(n.clock.Boot())
+		n.acknowledge("n2", n.Status().Term, last)
 		time.Sleep(time.Millisecond) // so that the tick is later than the return
-		if n.proposer.tick(); n.FSM().State().Last == last {
+		if n.proposer.Tick(); n.FSM().State().Last == last {
 			t.Error("no tick for who came back")
 		}
 		last = n.FSM().State().Last
-		if n.proposer.tick(); n.FSM().State().Last != last {
+		n.acknowledge("n2", n.Status().Term, last) // it returns only once
+		if n.proposer.Tick(); n.FSM().State().Last != last {
 			t.Error("a second tick for it")
 		}
 	})
@@ -122,10 +120,10 @@ func TestFollowersTimeIsNotAheadOfANewLeader(t *testing.T) {
 		f := c.others(c.leader())[0]
 		inTouch(t, f)
 		boot, applied := f.clock.Boot(), f.FSM().Time()
-		ahead, term := applied+int64(time.Minute), f.replica.raft.Load().CurrentTerm()-1
+		ahead, term := applied+int64(time.Minute), f.replica.Raft().CurrentTerm()-1
 		entry := &raft.Log{Index: 1, Term: term, Data: fsm.AppendEntry(nil, fsm.Turn{At: ahead}, nil)}
 		synctest.Wait() // so that no entry of the present leader replaces the sample
-		f.lease.time.Observe(&raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{entry}}, clustertime.Commit{SentAfter: boot}, boot)
+		f.follower.Observe(&raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{entry}}, clustertime.Commit{SentAfter: boot}, boot)
 		if now, ok := f.Touch(); ok || now >= ahead {
 			t.Errorf("by the time of another leader it is %s ahead of what it applied, and sure: %v", time.Duration(now-applied), ok)
 		}

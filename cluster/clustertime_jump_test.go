@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/testenv"
 )
 
 func TestJumpOfClusterTimeAfterARebootIsLogged(t *testing.T) {
@@ -25,7 +27,7 @@ func TestJumpOfClusterTimeAfterARebootIsLogged(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			virtual(t, func(t *testing.T) {
-				var log lockedBuffer
+				var log testenv.Output
 				c := startTestCluster(t, 3, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 				put(t, c.leader(), "a")
 				c.converge()

@@ -126,26 +126,26 @@ func TestReceiptIsOnDiskWithoutASnapshot(t *testing.T) {
 		c := startTestCluster(t, 1)
 		n := c.leader()
 		put(t, n, "a")
-		if err := n.samples.Save(n.replica.snapshots()); err != nil {
+		if err := n.samples.Save(n.replica.Snapshots()); err != nil {
 			t.Fatal(err)
 		}
-		first, ok := n.replica.snapshots().Receipt()
+		first, ok := n.replica.Snapshots().Receipt()
 		if !ok {
 			t.Fatal("no receipt on disk")
 		}
 		put(t, n, "b")
-		if err := n.samples.Save(n.replica.snapshots()); err != nil {
+		if err := n.samples.Save(n.replica.Snapshots()); err != nil {
 			t.Fatal(err)
 		}
-		if again, _ := n.replica.snapshots().Receipt(); again != first {
+		if again, _ := n.replica.Snapshots().Receipt(); again != first {
 			t.Error("it is written at every entry")
 		}
 		n.clock.boot.Add(int64(clustertime.SaveEvery))
 		put(t, n, "c")
-		if err := n.samples.Save(n.replica.snapshots()); err != nil {
+		if err := n.samples.Save(n.replica.Snapshots()); err != nil {
 			t.Fatal(err)
 		}
-		if later, _ := n.replica.snapshots().Receipt(); later.At-first.At < int64(clustertime.SaveEvery) {
+		if later, _ := n.replica.Snapshots().Receipt(); later.At-first.At < int64(clustertime.SaveEvery) {
 			t.Errorf("a minute later it says %d, it said %d", later.At, first.At)
 		}
 	})
@@ -153,7 +153,7 @@ func TestReceiptIsOnDiskWithoutASnapshot(t *testing.T) {
 
 // kill ends a node without what Close does for a process that may end in peace.
 func (tn *testNode) kill() {
-	tn.fatal(errors.New("killed"))
+	tn.life.Fatal(errors.New("killed"))
 	tn.Close()
 }
 
@@ -165,7 +165,7 @@ func TestKilledNodeDoesNotFollowTheWallClock(t *testing.T) {
 		c := startTestCluster(t, 1)
 		n := c.leader()
 		put(t, n, "a")
-		eventually(t, "the first receipt to be on disk", func() bool { _, ok := n.replica.snapshots().Receipt(); return ok })
+		eventually(t, "the first receipt to be on disk", func() bool { _, ok := n.replica.Snapshots().Receipt(); return ok })
 		before := timeOn(t, n)
 		begun := uptime()
 		n.kill()
@@ -207,14 +207,14 @@ func TestIdleLeaderTicks(t *testing.T) {
 		c := startTestCluster(t, 1)
 		n := c.leader()
 		last := n.FSM().State().Last
-		n.proposer.tick()
+		n.proposer.Tick()
 		if got := n.FSM().State().Last; got != last {
 			t.Fatalf("a tick right after a batch: %d after %d", got, last)
 		}
-		n.clock.boot.Add(int64(tickEvery))
-		n.proposer.tick()
+		n.clock.boot.Add(int64(clustertime.TickEvery))
+		n.proposer.Tick()
 		if got := n.FSM().State(); got.Last <= last || got.Last != got.Applied {
-			t.Errorf("idle for %s and no tick: %+v", tickEvery, got)
+			t.Errorf("idle for %s and no tick: %+v", clustertime.TickEvery, got)
 		}
 	})
 }

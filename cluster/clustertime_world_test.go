@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -33,8 +34,10 @@ type worldClock struct {
 	id         atomic.Pointer[string]
 }
 
-func (c *worldClock) Boot() int64    { return c.w.now() + c.boot.Load() }
-func (c *worldClock) Wall() int64    { return c.w.now() + c.wall.Load() }
+func (c *worldClock) Boot() int64 { return c.w.now() + c.boot.Load() }
+
+func (c *worldClock) Wall() int64 { return c.w.now() + c.wall.Load() }
+
 func (c *worldClock) BootID() string { return *c.id.Load() }
 
 func (w *world) now() int64 { return uptime() + w.passed.Load() }
@@ -59,7 +62,7 @@ func newWorld(t *testing.T) *world {
 		w.start(n)
 	}
 	w.leader()
-	w.best = never
+	w.best = math.MinInt64
 	return w
 }
 
@@ -72,7 +75,7 @@ func (w *world) pass(d time.Duration) {
 	}
 }
 
-func (w *world) runs(n *testNode) bool { return n.Node != nil && !n.life.isStopping() }
+func (w *world) runs(n *testNode) bool { return n.Node != nil && !n.life.IsStopping() }
 
 // settle waits until all nodes that run, and are not cut off, have a batch of now.
 func (w *world) settle(cut ...*testNode) {
@@ -118,8 +121,8 @@ func (w *world) lead(n *testNode) {
 	w.t.Helper()
 	asked := time.Time{}
 	patiently(w.t, n.cfg.ID+" to lead", func() bool {
-		if !n.Leading() && n.replica.raft.Load() != nil && time.Since(asked) > worldHeartbeat {
-			n.replica.trans.campaign()
+		if !n.Leading() && n.replica.Raft() != nil && time.Since(asked) > worldHeartbeat {
+			n.replica.Transport.Campaign()
 			asked = time.Now()
 		}
 		return n.Leading()
@@ -130,7 +133,7 @@ func (w *world) lead(n *testNode) {
 func (w *world) halt(killed bool, nodes ...*testNode) {
 	w.t.Helper()
 	for _, n := range nodes {
-		if err := n.samples.Save(n.replica.snapshots()); err != nil { // as it is done once a second
+		if err := n.samples.Save(n.replica.Snapshots()); err != nil { // as it is done once a second
 			w.t.Fatal(err)
 		}
 		if killed {

@@ -2,14 +2,16 @@ package cluster
 
 import (
 	"errors"
-	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/lease"
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/replica"
 )
 
 // compactor schedules snapshots and decides how much of the log to keep behind them.
@@ -17,12 +19,9 @@ import (
 // Above 75% of limits.max_memory, a snapshot begins once 50,000 records have changed, or one record
 // per 10 kB of that setting if that is fewer, because deleted records free their memory only then.
 type compactor struct {
-	cfg     *Config
-	clock   Clock
-	log     *slog.Logger
-	life    *lifecycle
-	replica *replica
-	lease   *readLease
+	*env.Env
+	replica *replica.Replica
+	lease   *lease.Lease
 	health  *health
 	mend    func(error) error // adds repair instructions
 
@@ -31,11 +30,8 @@ type compactor struct {
 }
 
 const (
-	// A snapshot is due at so much that changed, not by raft's timer alone: a start
-	// goes through the log behind it, and the work grows with every record. It fights
-	// the log for the disk and the processor, so it is not due sooner: keys that are
-	// charged all the time would be written every few seconds.
-	snapshotRecords  = 500_000
+	// A snapshot is due after Config.SnapshotRecords changed records, or this many bytes, because a start replays all
+	// that follows it. Lower values would rewrite busy keys every few seconds, in competition with the log.
 	snapshotBytes    = 64 << 20
 	snapshotTight    = 50_000          // records, when the table is nearly full
 	snapshotRest     = 2 * time.Second // between two, at least; or ten times what the last one took,
@@ -69,15 +65,15 @@ func (cp *compactor) snapshotIfDue(p *snapshotPace) {
 		}
 		return
 	}
-	r := cp.replica.raft.Load()
+	r := cp.replica.Raft()
 	if r == nil || !cp.snapshotDue() || time.Now().Before(p.notBefore) {
 		return
 	}
 	p.running = make(chan time.Duration, 1)
-	cp.life.background.Go(func() {
+	cp.Life.Go(func() {
 		begun := time.Now()
-		if err := cp.takeSnapshot(r); err != nil && !cp.life.isStopping() {
-			cp.log.Warn("snapshot failed", "error", cp.mend(err))
+		if err := cp.takeSnapshot(r); err != nil && !cp.Life.IsStopping() {
+			cp.Log.Warn("snapshot failed", "error", cp.mend(err))
 		}
 		p.running <- time.Since(begun)
 	})
@@ -86,9 +82,9 @@ func (cp *compactor) snapshotIfDue(p *snapshotPace) {
 // snapshotDue says that enough has changed since the last snapshot. What was removed
 // takes memory until one has it, so a table that is nearly full needs one sooner.
 func (cp *compactor) snapshotDue() bool {
-	records, bytes := cp.replica.fsm.Pending()
-	few := cp.cfg.SnapshotRecords
-	if most := cp.cfg.MaxMemory; most > 0 && cp.replica.fsm.Table().Used() > most/4*3 {
+	records, bytes := cp.replica.FSM.Pending()
+	few := cp.Cfg.SnapshotRecords
+	if most := cp.Cfg.MaxMemory; most > 0 && cp.replica.FSM.Table().Used() > most/4*3 {
 		few = int(min(snapshotTight, max(1, most/10_000))) // about 1% of a small table, or a purge would free nothing
 	}
 	return records >= few || bytes >= snapshotBytes
@@ -105,8 +101,8 @@ func (cp *compactor) takeSnapshot(r *raft.Raft) error {
 			return nil
 		}
 		return err
-	case <-cp.life.stopping:
-		return errClosed
+	case <-cp.Life.Stopping():
+		return env.ErrClosed
 	}
 }
 
@@ -116,23 +112,23 @@ func (cp *compactor) takeSnapshot(r *raft.Raft) error {
 func (cp *compactor) setTrailing(r *raft.Raft) {
 	cp.holds.setting.Lock()
 	defer cp.holds.setting.Unlock()
-	first, err := cp.replica.logs.FirstIndex()
+	first, err := cp.replica.Logs.FirstIndex()
 	if err != nil {
 		return
 	}
-	last, err := cp.replica.logs.LastIndex()
+	last, err := cp.replica.Logs.LastIndex()
 	if err != nil {
 		return
 	}
 	c := r.ReloadableConfig()
-	want := cp.replica.logs.Trailing(cp.cfg.TrailingBytes, cp.cfg.TrailingFloor, first, last)
+	want := cp.replica.Logs.Trailing(cp.Cfg.TrailingBytes, cp.Cfg.TrailingFloor, first, last)
 	want = max(want, cp.heldBack(r.CurrentTerm(), last, want))
 	if diff := max(want, c.TrailingLogs) - min(want, c.TrailingLogs); diff*10 <= c.TrailingLogs {
 		return
 	}
 	c.TrailingLogs = want
 	if err := r.ReloadConfig(c); err != nil {
-		cp.log.Warn("failed to update log retention", "error", err)
+		cp.Log.Warn("failed to update log retention", "error", err)
 	}
 }
 
@@ -159,23 +155,23 @@ const (
 	holdQuiet = 10 * time.Second // one that has not answered for so long is not waited for
 )
 
-// holdLog keeps the log from index on for a follower, until it has caught up after
+// HoldLog keeps the log from index on for a follower, until it has caught up after
 // the end of the sending, which the caller tells.
 func (cp *compactor) holdLog(id raft.ServerID, index uint64) (ended func()) {
-	h := &hold{from: index, written: cp.replica.logs.Written.Load(), sending: true}
+	h := &hold{from: index, written: cp.replica.Logs.Written.Load(), sending: true}
 	cp.holds.mu.Lock()
 	if cp.holds.of == nil {
 		cp.holds.of = map[raft.ServerID]*hold{}
 	}
 	cp.holds.of[id] = h
 	cp.holds.mu.Unlock()
-	if r := cp.replica.raft.Load(); r != nil {
+	if r := cp.replica.Raft(); r != nil {
 		cp.setTrailing(r)
 	}
 	return func() {
 		cp.holds.mu.Lock()
 		defer cp.holds.mu.Unlock()
-		h.sending, h.ended = false, cp.clock.Boot()
+		h.sending, h.ended = false, cp.Clock.Boot()
 	}
 }
 
@@ -197,15 +193,15 @@ func (cp *compactor) heldBack(term, last, want uint64) (count uint64) {
 
 // holdIsOver says that a follower has caught up, or that it is not waited for.
 func (cp *compactor) holdIsOver(id raft.ServerID, h *hold, term, last, want uint64) bool {
-	if cp.health.diskLow.Load() || cp.replica.logs.Written.Load()-h.written > holdBytes {
+	if cp.health.diskLow.Load() || cp.replica.Logs.Written.Load()-h.written > holdBytes {
 		return true
 	}
 	if h.sending {
 		return false
 	}
-	ack, _ := cp.lease.acks.peer(id, term)
-	quiet := cp.clock.Boot() - max(h.ended, ack.heard)
-	return ack.match >= h.from && ack.match+want >= last || quiet > int64(holdQuiet)
+	ack, _ := cp.lease.LastAck(id, term)
+	quiet := cp.Clock.Boot() - max(h.ended, ack.Heard)
+	return ack.Match >= h.from && ack.Match+want >= last || quiet > int64(holdQuiet)
 }
 
 // pacing makes the reading and installing of a large snapshot take turns with what
@@ -253,8 +249,8 @@ func restAfter(work time.Duration) time.Duration {
 // counts only while an install is under way.) A node that starts has nobody to give
 // way to.
 func (cp *compactor) installMoved() {
-	if cp.replica.raft.Load() != nil { // before, there may be no transport
-		cp.replica.trans.moved()
+	if cp.replica.Raft() != nil { // before, there may be no transport
+		cp.replica.Transport.Moved()
 		cp.pacing.step()
 	}
 }

@@ -89,10 +89,10 @@ func TestLogBehindASnapshotStaysWithinItsBytes(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 1, func(cfg *Config) { cfg.TrailingBytes = 1 })
 		n := c.leader()
-		if got := n.replica.raft.Load().ReloadableConfig().TrailingLogs; got < logstore.MinTrailing {
+		if got := n.replica.Raft().ReloadableConfig().TrailingLogs; got < logstore.MinTrailing {
 			t.Fatalf("%d entries stay, the floor is %d", got, logstore.MinTrailing)
 		}
-		eventually(t, "raft to keep only the floor", func() bool { return n.replica.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing })
+		eventually(t, "raft to keep only the floor", func() bool { return n.replica.Raft().ReloadableConfig().TrailingLogs == logstore.MinTrailing })
 	})
 }
 

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"limitd/cluster/internal/logstore"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/logstore"
 )
 
 // What is kept for a follower must end: when it has caught up, when nobody waits for
@@ -35,20 +35,17 @@ func TestLogIsHeldBackOnlyWhileAFollowerNeedsIt(t *testing.T) {
 	} {
 		clock := &fixedClock{boot: int64(time.Hour * 2)}
 		n := newNode(Config{Clock: clock})
-		n.replica.logs = &logstore.Store{}
+		n.replica.Logs = &logstore.Store{}
 		const id = raft.ServerID("n2-x")
 		ended := n.compactor.holdLog(id, tc.from)
-		at := clock.boot
-		if clock.boot += int64(tc.silent); !tc.sending {
-			now := clock.boot
-			clock.boot = at
+		if !tc.sending {
 			ended()
-			clock.boot = now
 		}
 		if tc.match > 0 {
-			n.lease.acks.note(id, term, peerAck{sent: at, heard: at, match: tc.match}, raft.Configuration{})
+			n.acknowledge(id, term, tc.match)
 		}
-		n.replica.logs.Written.Add(tc.written)
+		clock.boot += int64(tc.silent)
+		n.replica.Logs.Written.Add(tc.written)
 		n.health.diskLow.Store(tc.diskLow)
 		count := n.compactor.heldBack(term, last, want)
 		if (count > 0) != tc.held {

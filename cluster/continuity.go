@@ -13,18 +13,18 @@ import (
 
 // openLog opens and checks the log, and learns this node's Raft ID.
 func (n *Node) openLog(dir string) (err error) {
-	n.replica.logs, err = logstore.Open(logstore.Options{
+	n.replica.Logs, err = logstore.Open(logstore.Options{
 		Dir: dir, Kind: n.cfg.LogStore, NodeID: n.cfg.ID, Disk: n.disk, Logger: n.log, Hook: n.cfg.Write,
 		OnEntry: n.samples.Record,
 		OnConfiguration: func(index uint64, c raft.Configuration) {
-			n.replica.configs.noteStored(n.replica.serverID(), index, c.Servers)
+			n.replica.Configs.NoteStored(n.replica.ServerID(), index, c.Servers)
 		},
 	})
 	if err != nil {
 		return err
 	}
-	n.replica.raftID = n.replica.logs.RaftID
-	n.cache, err = raft.NewLogCache(cachedEntries, n.replica.logs)
+	n.replica.RaftID = n.replica.Logs.RaftID
+	n.cache, err = raft.NewLogCache(cachedEntries, n.replica.Logs)
 	return err
 }
 
@@ -37,28 +37,28 @@ func (n *Node) openSnapshots(dir string) error {
 	if err != nil {
 		return err
 	}
-	n.replica.snaps.Store(s)
+	n.replica.SetSnapshots(s)
 	if rc, ok := s.Receipt(); ok {
 		n.samples.Restore(rc)
 	}
-	n.replica.fsm = fsm.New(s)
+	n.replica.FSM = fsm.New(s)
 	if n.cfg.SnapshotPortion > 0 {
-		n.replica.fsm.SetPortion(n.cfg.SnapshotPortion)
+		n.replica.FSM.SetPortion(n.cfg.SnapshotPortion)
 	}
 	return nil
 }
 
 func (n *Node) snapshotOptions() snapshot.Options {
 	return snapshot.Options{
-		Applied: n.replica.handedOn, OnInstall: n.installed, Receipt: n.samples.Receipt, Progress: n.compactor.installMoved, Stopping: n.life.isStopping,
-		Note: n.replica.logs.Note, Writes: func() uint8 { return n.formats.writes().stream },
+		Applied: n.replica.AppliedIndex, OnInstall: n.installed, Receipt: n.samples.Receipt, Progress: n.compactor.installMoved, Stopping: n.life.IsStopping,
+		Note: n.replica.Logs.Note, Writes: func() uint8 { return n.formats.Writes().Stream },
 	}
 }
 
 // replaceSnapshot sets a damaged snapshot file aside, if the log holds everything
 // from the first entry on and can rebuild the state.
 func (n *Node) replaceSnapshot(damage error) (*snapshot.Store, error) {
-	first, err := n.replica.logs.FirstIndex()
+	first, err := n.replica.Logs.FirstIndex()
 	if err != nil {
 		return nil, err
 	}
@@ -76,27 +76,27 @@ func (n *Node) replaceSnapshot(damage error) (*snapshot.Store, error) {
 // loadFailed is called when raft could not load the snapshot. If that is because
 // a record is damaged, the file is replaced, and nil says: try again.
 func (n *Node) loadFailed(cause error) error {
-	metas, err := n.replica.snapshots().List()
+	metas, err := n.replica.Snapshots().List()
 	if err != nil || len(metas) == 0 {
 		return cause
 	}
 	if err = n.readSnapshot(metas[0].ID); !errors.Is(err, snapshot.ErrDamaged) {
 		return cause
 	}
-	if err := n.replica.snapshots().Close(); err != nil {
+	if err := n.replica.Snapshots().Close(); err != nil {
 		return err
 	}
 	s, err := n.replaceSnapshot(err)
 	if err != nil {
 		return err
 	}
-	n.replica.snaps.Store(s)
+	n.replica.SetSnapshots(s)
 	return s.SaveLocal()
 }
 
 // readSnapshot reads all records of the snapshot file.
 func (n *Node) readSnapshot(id string) error {
-	_, rc, err := n.replica.snapshots().Open(id)
+	_, rc, err := n.replica.Snapshots().Open(id)
 	if err != nil {
 		return err
 	}
@@ -108,22 +108,22 @@ func (n *Node) readSnapshot(id string) error {
 // fitLog makes the log continue the snapshot at index and term. It returns the
 // last index that the log had if it was deleted, else 0.
 func (n *Node) fitLog(index, term uint64) (deleted uint64, err error) {
-	first, err := n.replica.logs.FirstIndex()
+	first, err := n.replica.Logs.FirstIndex()
 	if err != nil {
 		return 0, err
 	}
-	last, err := n.replica.logs.LastIndex()
+	last, err := n.replica.Logs.LastIndex()
 	if err != nil {
 		return 0, err
 	}
 	if index > 0 {
-		defer n.replica.logs.Term.Note(index, term) // after what is deleted
+		defer n.replica.Logs.Term.Note(index, term) // after what is deleted
 	}
-	if ok, err := n.replica.logs.Continues(n.replica.snapshots().Path(), index, term); ok || err != nil {
+	if ok, err := n.replica.Logs.Continues(n.replica.Snapshots().Path(), index, term); ok || err != nil {
 		return 0, err
 	}
 	n.log.Info("deleting a log that does not continue the snapshot", "first", first, "last", last, "snapshot", index)
-	n.replica.logs.SetBase(index)
+	n.replica.Logs.SetBase(index)
 	return last, n.cache.DeleteRange(first, last)
 }
 
@@ -131,37 +131,20 @@ func (n *Node) fitLog(index, term uint64) (deleted uint64, err error) {
 // log of another history beside the snapshot and send its entries to others, and
 // panic over a gap.
 func (n *Node) checkContinuity() error {
-	if err := n.replica.logs.CheckNote(n.replica.snapshots().Path(), n.replica.snapshots().Note()); err != nil {
+	if err := n.replica.Logs.CheckNote(n.replica.Snapshots().Path(), n.replica.Snapshots().Note()); err != nil {
 		return err
 	}
-	m, _ := n.replica.snapshots().Meta()
+	m, _ := n.replica.Snapshots().Meta()
 	if _, err := n.fitLog(m.Index, m.Term); err != nil {
 		return err
 	}
-	if err := n.replica.logs.BeginIncarnation(); err != nil {
+	if err := n.replica.Logs.BeginIncarnation(); err != nil {
 		return err
 	}
-	if err := n.replica.snapshots().SaveLocal(); err != nil {
+	if err := n.replica.Snapshots().SaveLocal(); err != nil {
 		return err
 	}
-	return n.replica.findConfiguration(m)
-}
-
-// findConfiguration takes the newest configuration out of the snapshot and the log.
-func (rp *replica) findConfiguration(m snapshot.Meta) error {
-	kept := indexedConfiguration{m.ConfigurationIndex, m.Configuration.Servers}
-	logged := kept
-	if i := rp.logs.LastConfiguration; i > 0 {
-		var l raft.Log
-		if err := rp.logs.Read(i, &l); err == nil {
-			logged = indexedConfiguration{i, raft.DecodeConfiguration(l.Data).Servers}
-		} else if !errors.Is(err, raft.ErrLogNotFound) {
-			return logstore.Corrupt(rp.logs.Path, err)
-		}
-	}
-	rp.stored = raft.Configuration{Servers: logged.servers}
-	rp.configs.load(rp.serverID(), kept, logged)
-	return nil
+	return n.replica.FindConfiguration(m)
 }
 
 // installed is called when a snapshot of the leader has replaced the file, before
@@ -173,7 +156,7 @@ func (n *Node) installed(index, term uint64) error {
 		err = fmt.Errorf("an installed snapshot (entry %d) replaced a conflicting log (up to entry %d): restart the node", index, deleted)
 	}
 	if err != nil {
-		n.fatal(err)
+		n.life.Fatal(err)
 	}
 	return err
 }

@@ -30,10 +30,10 @@ func oneStopped(t *testing.T, cut bool) (*testCluster, *testNode) {
 	for i := range 20 {
 		put(t, n, fmt.Sprint("key", i))
 	}
-	if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+	if err := n.compactor.takeSnapshot(n.replica.Raft()); err != nil {
 		t.Fatal(err)
 	}
-	m, _ := n.replica.snapshots().Meta()
+	m, _ := n.replica.Snapshots().Meta()
 	put(t, n, "later")
 	if cut {
 		if err := n.cache.DeleteRange(1, m.Index-3); err != nil {
@@ -91,14 +91,14 @@ func TestMissingSnapshotFile(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c, n := oneStopped(t, false)
-		remove(t, n.replica.snapshots().Path())
+		remove(t, n.replica.Snapshots().Path())
 		c.start(n)
 		if l := c.leader(); !has(l, "key3") || !has(l, "later") {
 			t.Error("the log holds everything, and the state was not rebuilt")
 		}
 		_, n = oneStopped(t, true)
-		remove(t, n.replica.snapshots().Path())
-		refuses(t, n, n.replica.snapshots().Path(), n.replica.logs.Path, "is lost", mendsAlone)
+		remove(t, n.replica.Snapshots().Path())
+		refuses(t, n, n.replica.Snapshots().Path(), n.replica.Logs.Path, "is lost", mendsAlone)
 	})
 }
 
@@ -111,7 +111,7 @@ func TestDamagedSnapshotFile(t *testing.T) {
 	for name, hurt := range damage {
 		runVirtual(t, name, func(t *testing.T) {
 			c, n := oneStopped(t, false)
-			rewrite(t, n.replica.snapshots().Path(), hurt)
+			rewrite(t, n.replica.Snapshots().Path(), hurt)
 			c.start(n)
 			if l := c.leader(); !has(l, "key3") || !has(l, "later") {
 				t.Error("the log holds everything, and the state was not rebuilt")
@@ -120,8 +120,8 @@ func TestDamagedSnapshotFile(t *testing.T) {
 				t.Errorf("the damaged file was not set aside: %v", aside)
 			}
 			_, n = oneStopped(t, true)
-			rewrite(t, n.replica.snapshots().Path(), hurt)
-			refuses(t, n, n.replica.snapshots().Path(), "corrupt", mendsAlone)
+			rewrite(t, n.replica.Snapshots().Path(), hurt)
+			refuses(t, n, n.replica.Snapshots().Path(), "corrupt", mendsAlone)
 		})
 	}
 }
@@ -132,7 +132,7 @@ func TestStatusWhileADamagedSnapshotIsReplaced(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c, tn := oneStopped(t, false)
-		rewrite(t, tn.replica.snapshots().Path(), func(b []byte) []byte {
+		rewrite(t, tn.replica.Snapshots().Path(), func(b []byte) []byte {
 			return bytes.Replace(b, []byte("state of key3"), []byte("state of KEY3"), 1)
 		})
 		n, err := Open(tn.cfg, nil)
@@ -179,9 +179,9 @@ func TestMissingLogIsRefused(t *testing.T) {
 	} {
 		runVirtual(t, name, func(t *testing.T) {
 			_, n := oneStopped(t, false)
-			lose(t, n.replica.logs.Path)
-			refuses(t, n, n.replica.logs.Path, mendsAlone)
-			refuses(t, n, n.replica.logs.Path, mendsAlone) // and the refusal leaves nothing that would let it in
+			lose(t, n.replica.Logs.Path)
+			refuses(t, n, n.replica.Logs.Path, mendsAlone)
+			refuses(t, n, n.replica.Logs.Path, mendsAlone) // and the refusal leaves nothing that would let it in
 		})
 	}
 }
@@ -249,13 +249,13 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 				put(t, old, "before")
 				c.converge()
 				c.sever(old)
-				from = old.replica.raft.Load().LastIndex() + 1
+				from = old.replica.Raft().LastIndex() + 1
 				stale = putEntry(fsm.Turn{}, fmt.Sprint("never committed ", from))
 				for range tc.stale { // unanswered: there is no majority
-					old.replica.raft.Load().Apply(stale, time.Second)
+					old.replica.Raft().Apply(stale, time.Second)
 				}
 				for began := time.Now(); time.Since(began) < testHeartbeat; time.Sleep(testHeartbeat / 100) {
-					if old.replica.raft.Load().LastIndex() >= from+uint64(tc.stale)-1 {
+					if old.replica.Raft().LastIndex() >= from+uint64(tc.stale)-1 {
 						return true
 					}
 				}
@@ -268,10 +268,10 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 			}
 			for _, n := range c.others(old) { // the old leader needs a snapshot
 				eventually(t, "the entries to be everywhere", func() bool { return has(n, fmt.Sprint("key", tc.puts-1)) })
-				if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+				if err := n.compactor.takeSnapshot(n.replica.Raft()); err != nil {
 					t.Fatal(err)
 				}
-				m, _ := n.replica.snapshots().Meta()
+				m, _ := n.replica.Snapshots().Meta()
 				if err := n.cache.DeleteRange(1, m.Index); err != nil {
 					t.Fatal(err)
 				}
@@ -287,14 +287,14 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 				c.start(old)
 			}
 			eventually(t, "the old leader to catch up", func() bool { return has(old, "last") })
-			if m, ok := old.replica.snapshots().Meta(); !ok || m.Index < from {
+			if m, ok := old.replica.Snapshots().Meta(); !ok || m.Index < from {
 				t.Fatalf("it was not sent a snapshot: %+v", m)
 			}
-			first, _ := old.replica.logs.FirstIndex()
-			last, _ := old.replica.logs.LastIndex()
+			first, _ := old.replica.Logs.FirstIndex()
+			last, _ := old.replica.Logs.LastIndex()
 			for i := first; i <= last; i++ {
 				var l raft.Log
-				if err := old.replica.logs.Read(i, &l); err != nil {
+				if err := old.replica.Logs.Read(i, &l); err != nil {
 					t.Fatal(err)
 				}
 				if bytes.Equal(l.Data, stale) {
@@ -320,15 +320,15 @@ func TestLateInstallKeepsAcknowledgedEntries(t *testing.T) {
 		f := c.others(l)[0]
 		for _, n := range []*testNode{l, f} {
 			eventually(t, "everything to be applied", func() bool { return n.FSM().Applied() >= want.Applied })
-			if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+			if err := n.compactor.takeSnapshot(n.replica.Raft()); err != nil {
 				t.Fatal(err)
 			}
 		}
-		metas, err := l.replica.snapshots().List()
+		metas, err := l.replica.Snapshots().List()
 		if err != nil || len(metas) != 1 {
 			t.Fatal(metas, err)
 		}
-		m, rc, err := l.replica.snapshots().Open(metas[0].ID)
+		m, rc, err := l.replica.Snapshots().Open(metas[0].ID)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -338,17 +338,17 @@ func TestLateInstallKeepsAcknowledgedEntries(t *testing.T) {
 		}
 		put(t, l, "acknowledged")
 		eventually(t, "it to be everywhere", func() bool { return has(f, "acknowledged") })
-		before, _ := f.replica.logs.LastIndex()
+		before, _ := f.replica.Logs.LastIndex()
 
-		term := l.replica.raft.Load().CurrentTerm()
+		term := l.replica.Raft().CurrentTerm()
 		req := &raft.InstallSnapshotRequest{
-			RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.replica.raftID), Addr: []byte(l.cfg.self().Peer)},
+			RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.replica.RaftID), Addr: []byte(l.self().Peer)},
 			SnapshotVersion: 1, Term: term, LastLogIndex: m.Index, LastLogTerm: m.Term, Size: int64(len(body)),
 			Configuration: raft.EncodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
 		}
 		var resp raft.InstallSnapshotResponse
-		l.replica.trans.NetworkTransport.InstallSnapshot(f.replica.serverID(), raft.ServerAddress(f.cfg.self().Peer), req, &resp, bytes.NewReader(body))
-		if after, _ := f.replica.logs.LastIndex(); after < before {
+		l.replica.Transport.NetworkTransport.InstallSnapshot(f.replica.ServerID(), raft.ServerAddress(f.self().Peer), req, &resp, bytes.NewReader(body))
+		if after, _ := f.replica.Logs.LastIndex(); after < before {
 			t.Errorf("the log ended at %d, after a late snapshot of %d it ends at %d", before, m.Index, after)
 		}
 		if !has(f, "acknowledged") {

@@ -35,12 +35,12 @@ func TestDataPathIsNotAPattern(t *testing.T) {
 			if !has(c.leader(), "k") || !datadir.Exists(neighbour) || datadir.Exists(orphan) {
 				t.Errorf("%s: has its record: %t, neighbour's segment kept: %t, own orphan kept: %t", name, has(tn, "k"), datadir.Exists(neighbour), datadir.Exists(orphan))
 			}
-			if advice := tn.cfg.mending(); !strings.Contains(advice, "`mv '"+tn.cfg.DataDir+"' '") {
+			if advice := advice(tn.cfg).mending(); !strings.Contains(advice, "`mv '"+tn.cfg.DataDir+"' '") {
 				t.Errorf("a shell would expand the path: %s", advice)
 			}
 			plant("n1", backupsDir, "other.snapshot")
 			plant(name, backupsDir, "mine.snapshot")
-			if got := filepath.Base(tn.cfg.newestBackup("away")); got != "mine.snapshot" {
+			if got := filepath.Base(advice(tn.cfg).newestBackup("away")); got != "mine.snapshot" {
 				t.Errorf("%s: the advice names backup %s", name, got)
 			}
 		}

@@ -26,7 +26,7 @@ func (tn *testNode) held(t *testing.T) held {
 	runtime.GC() // what the first one let go of by finalizers
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return held{int64(m.HeapAlloc), tn.logSize(t), highWater(t, tn.replica.snapshots().Path())}
+	return held{int64(m.HeapAlloc), tn.logSize(t), highWater(t, tn.replica.Snapshots().Path())}
 }
 
 func (tn *testNode) logSize(t *testing.T) (size int64) {
@@ -93,8 +93,8 @@ func TestADayLeavesANodeAsItWas(t *testing.T) { // alone: it looks at the heap
 				t.Fatal(o)
 			}
 			fillLog(n, entries)
-			n.replica.fsm.Sweep(1 << 20)
-			if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+			n.replica.FSM.Sweep(1 << 20)
+			if err := n.compactor.takeSnapshot(n.replica.Raft()); err != nil {
 				t.Fatal(err)
 			}
 			switch at {
@@ -109,7 +109,7 @@ func TestADayLeavesANodeAsItWas(t *testing.T) { // alone: it looks at the heap
 		if grew(late.heap, early.heap) || grew(late.log, early.log) || grew(late.snapshot, early.snapshot) {
 			t.Errorf("it grew: after 6 hours %s, after 24 %s", early, late)
 		}
-		if first, _ := n.replica.logs.FirstIndex(); first == 1 {
+		if first, _ := n.replica.Logs.FirstIndex(); first == 1 {
 			t.Error("the log was never compacted")
 		}
 	})

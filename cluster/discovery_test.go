@@ -10,6 +10,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/cluster/internal/peer"
+	"limitd/fsm"
 )
 
 // fleet is a cluster whose name leads to its running nodes.
@@ -38,7 +41,7 @@ func startFleet(t *testing.T) fleet {
 
 func (f fleet) resolve(context.Context) (addrs []string, _ error) {
 	for _, n := range f.running(nil) {
-		addrs = append(addrs, n.cfg.self().Peer)
+		addrs = append(addrs, n.env.Self().Peer)
 	}
 	return addrs, nil
 }
@@ -61,7 +64,7 @@ func (f fleet) launch(change ...func(*Config)) *testNode {
 func discovers(nodes ...*testNode) func(*Config) {
 	var addrs []string
 	for _, tn := range nodes {
-		addrs = append(addrs, tn.cfg.self().Peer)
+		addrs = append(addrs, tn.self().Peer)
 	}
 	return func(c *Config) { c.Discover = func(context.Context) ([]string, error) { return addrs, nil } }
 }
@@ -133,8 +136,9 @@ func TestInit(t *testing.T) {
 	runVirtual(t, "has one founder, even after a restart", func(t *testing.T) {
 		f := newFleet(t, 3)
 		asked := f.nodes[0]
-		if err := asked.members.consent(f.nodes[2].replica.raftID, asked.replica.raftID, 0); err != nil {
-			t.Fatal(err)
+		request := []byte(f.nodes[2].replica.RaftID + " " + asked.replica.RaftID)
+		if refusal, o := f.nodes[2].peers.Port.CallAnyone(asked.self().Peer, peer.KindFound, request, testPatience); o != fsm.Applied || len(refusal) > 0 {
+			t.Fatalf("%v: %s", o, refusal)
 		}
 		f.restart(asked)
 		wantInitError(t, f.nodes[1].Init(nil), true, "n3 has begun")

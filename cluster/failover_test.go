@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/failover"
+	"limitd/cluster/internal/lease"
 	"limitd/fsm"
 )
 
@@ -30,7 +33,7 @@ func (f *firewall) reject(tn *testNode, others ...*testNode) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, o := range others {
-		a, b := tn.cfg.self().Peer, o.cfg.self().Peer
+		a, b := tn.self().Peer, o.self().Peer
 		for _, pair := range [][2]string{{a, b}, {b, a}} {
 			f.rejected[pair] = true
 			for _, c := range f.conns[pair] {
@@ -46,7 +49,7 @@ func (f *firewall) drop(tn *testNode, others ...*testNode) {
 	defer f.mu.Unlock()
 	f.dropped = map[[2]string]chan struct{}{}
 	for _, o := range others {
-		a, b := tn.cfg.self().Peer, o.cfg.self().Peer
+		a, b := tn.self().Peer, o.self().Peer
 		f.dropped[[2]string{a, b}], f.dropped[[2]string{b, a}] = make(chan struct{}), make(chan struct{})
 	}
 }
@@ -143,23 +146,23 @@ func startPatientCluster(t *testing.T, n int, change ...func(*Config)) (*patient
 	for _, tn := range slices.Backward(c.nodes) {
 		cfg := &tn.cfg
 		cfg.Heartbeat, cfg.Election, cfg.Lease = time.Minute, time.Minute, time.Minute
-		cfg.Clock, cfg.Network = &c.clock, firewalled{&c.firewall, cfg.self().Peer}
+		cfg.Clock, cfg.Network = &c.clock, firewalled{&c.firewall, tn.self().Peer}
 		c.start(tn)
 	}
 	for _, tn := range c.nodes {
 		eventually(t, "raft to accept connections", func() bool {
-			conn, err := c.others(tn)[0].peers.port.StreamLayer().Dial(raft.ServerAddress(tn.cfg.self().Peer), time.Second)
-			return err == nil && conn.Close() == nil && tn.replica.raft.Load() != nil
+			conn, err := c.others(tn)[0].peers.Port.StreamLayer().Dial(raft.ServerAddress(tn.self().Peer), time.Second)
+			return err == nil && conn.Close() == nil && tn.replica.Raft() != nil
 		})
 	}
-	c.nodes[0].replica.trans.campaign()
+	c.nodes[0].replica.Transport.Campaign()
 	l := c.leader()
 	for _, tn := range c.nodes {
 		tn.pollOnce()
 	}
 	put(t, l, "before")
 	for _, tn := range c.nodes {
-		eventually(t, "replication", func() bool { return has(tn, "before") && tn.formats.electsEarly() })
+		eventually(t, "replication", func() bool { return has(tn, "before") && tn.formats.ElectsEarly() })
 	}
 	return c, l
 }
@@ -175,13 +178,13 @@ func falseAlarm(t *testing.T) (stale bool) {
 	var next *testNode
 	eventually(t, "an early election", func() bool {
 		for _, next = range c.others(old) {
-			if r := next.replica.raft.Load(); r.State() == raft.Leader && next.replica.logs.Term.Covers(r.CurrentTerm(), r.CommitIndex()) {
+			if r := next.replica.Raft(); r.State() == raft.Leader && next.replica.Logs.Term.Covers(r.CurrentTerm(), r.CommitIndex()) {
 				return true
 			}
 		}
 		return false
 	})
-	time.Sleep(2 * exclusiveWait) // gives a defect time to show
+	time.Sleep(2 * lease.ExclusiveWait) // gives a defect time to show
 	if next.Leading() || !old.ConfirmLeader(0) {
 		t.Fatal("the lease changed hands while the clock stood still")
 	}
@@ -194,24 +197,10 @@ func falseAlarm(t *testing.T) (stale bool) {
 	if _, ok := old.Touch(); !ok || !old.Leading() || has(old, "after") {
 		t.Fatal("the old leader has noticed the election")
 	}
-	if n := next.Status().FastElections; n != 1 || !next.FailingOver() || next.failover.restedAt.Load() <= c.clock.Boot() {
-		t.Errorf("after %d early elections: failing over %v, rests until %d", n, next.FailingOver(), next.failover.restedAt.Load())
+	if n := next.Status().FastElections; n != 1 || !next.FailingOver() || next.failover.RestedAt() <= c.clock.Boot() {
+		t.Errorf("after %d early elections: failing over %v, rests until %d", n, next.FailingOver(), next.failover.RestedAt())
 	}
 	return stale
-}
-
-func TestEarlyElectionsAreLimitedAfterABurst(t *testing.T) {
-	fo := &failover{cfg: &Config{Heartbeat: time.Second}}
-	var stood []int
-	for second := range 25 {
-		if now := int64(second) * int64(time.Second); !fo.resting(now) {
-			fo.countCampaign(now)
-			stood = append(stood, second)
-		}
-	}
-	if want := []int{0, 1, 2, 10, 20}; !slices.Equal(stood, want) {
-		t.Errorf("it stood at %v s, want %v", stood, want)
-	}
 }
 
 func TestFalseAlarmAllowsNoStalePeek(t *testing.T) {
@@ -230,8 +219,8 @@ func TestEarlyElectionNeedsAQuorum(t *testing.T) {
 		term, rest := l.Status().Term, c.others(l)
 		c.reject(l, rest[:2]...)
 		for _, tn := range rest[:2] {
-			eventually(t, "a suspicion", func() bool { return tn.failover.report() != nil })
-			if _, o := tn.Forward(nil, time.Second); o != fsm.Refused || tn.AwaitLeader(2*stragglerWait) {
+			eventually(t, "a suspicion", func() bool { return tn.failover.Report() != nil })
+			if _, o := tn.Forward(nil, time.Second); o != fsm.Refused || tn.AwaitLeader(2*failover.StragglerWait) {
 				t.Errorf("%s does not hold calls back: %s", tn.cfg.ID, o)
 			}
 		}
@@ -253,7 +242,7 @@ func TestOneVoterTurnsEarlyElectionsOff(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c, _ := startPatientCluster(t, 3, func(c *Config) { c.NoFastFailover = c.ID == "n1" })
 		for _, tn := range c.nodes {
-			if tn.failover.enabled() {
+			if tn.failover.Enabled() {
 				t.Errorf("%s would hold an early election", tn.cfg.ID)
 			}
 		}
@@ -265,50 +254,25 @@ func TestLeaderWithoutALeaseRenewsNoFollowersLease(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c, l := startPatientCluster(t, 5)
 		loyal := c.others(l)[0]
+		eventually(t, "the follower's lease", loyal.lease.InTouch)
 		quorumless := func(id raft.ServerID) error {
-			if id == loyal.replica.serverID() {
+			if id == loyal.replica.ServerID() {
 				return nil
 			}
 			return errCut
 		}
-		l.replica.trans.cut.Store(&quorumless)
-		l.lease.acks.discount(always, l.replica.configuration())
+		l.replica.Transport.Cut.Store(&quorumless)
+		l.lease.Discount(math.MaxInt64)
 		roundTrips := func() { // more than can be in flight
 			for range 4 {
-				heard := loyal.lease.arrivals.heard.Load()
-				eventually(t, "a request", func() bool { return loyal.lease.arrivals.heard.Load() != heard })
+				heard := loyal.lease.LastHeard()
+				eventually(t, "a request", func() bool { return loyal.lease.LastHeard() != heard })
 			}
 		}
 		roundTrips()
-		before := loyal.lease.arrivals.log.Load()
-		if roundTrips(); loyal.lease.arrivals.log.Load() != before {
+		began, before := time.Now(), loyal.lease.Lag()
+		if roundTrips(); before < 0 || loyal.lease.Lag() != before+time.Since(began) {
 			t.Error("the follower's lease was renewed")
 		}
 	})
-}
-
-func TestCandidatesTakeTurns(t *testing.T) {
-	const step, no = time.Second, -1
-	for name, tc := range map[string]struct {
-		voters int
-		losses map[string]leaderLoss
-		want   [3]time.Duration // of a, b and c
-	}{
-		"equal logs":   {3, map[string]leaderLoss{"a": {}, "b": {}}, [3]time.Duration{0, step, no}},
-		"longer log":   {3, map[string]leaderLoss{"a": {}, "b": {LastIndex: 1}}, [3]time.Duration{no, 0, no}},
-		"rate limit":   {3, map[string]leaderLoss{"a": {Resting: true}, "b": {}}, [3]time.Duration{no, 0, no}},
-		"one stands":   {3, map[string]leaderLoss{"a": {}, "b": {Standing: true}}, [3]time.Duration{no, no, no}},
-		"half":         {4, map[string]leaderLoss{"a": {}, "b": {}}, [3]time.Duration{no, no, no}},
-		"silent voter": {5, map[string]leaderLoss{"a": {}, "b": {}, "d": {}}, [3]time.Duration{stragglerWait, step + stragglerWait, no}},
-	} {
-		for i, id := range []string{"a", "b", "c"} {
-			wait, ok := ballot{tc.voters, tc.losses}.turn(id, step)
-			if !ok {
-				wait = no
-			}
-			if wait != tc.want[i] {
-				t.Errorf("%s: %s waits %v, want %v", name, id, wait, tc.want[i])
-			}
-		}
-	}
 }

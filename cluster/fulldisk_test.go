@@ -76,7 +76,7 @@ func TestFullDiskUnderTheLogStopsTheNodeUntilThereIsRoom(t *testing.T) {
 			}
 			eventually(t, "the node to stop", func() bool { return victim.fatalReason() != nil })
 			reason := victim.fatalReason()
-			for _, words := range []string{victim.replica.logs.Path, "no space left on device", "free disk space, then restart this node"} {
+			for _, words := range []string{victim.replica.Logs.Path, "no space left on device", "free disk space, then restart this node"} {
 				if !strings.Contains(reason.Error(), words) {
 					t.Errorf("the reason does not say %q: %v", words, reason)
 				}
@@ -101,19 +101,19 @@ func TestFullDiskUnderTheSnapshotFileStopsNothing(t *testing.T) {
 		c := startTestCluster(t, 1)
 		n := c.leader()
 		put(t, n, "before")
-		eventually(t, "the first receipt to be on disk", func() bool { _, ok := n.replica.snapshots().Receipt(); return ok })
-		drain := fill(t, n.replica.snapshots().Path())
-		if _, err := n.SaveSnapshot(); err == nil || !strings.Contains(err.Error(), n.replica.snapshots().Path()+": no space left on device") {
+		eventually(t, "the first receipt to be on disk", func() bool { _, ok := n.replica.Snapshots().Receipt(); return ok })
+		drain := fill(t, n.replica.Snapshots().Path())
+		if _, err := n.SaveSnapshot(); err == nil || !strings.Contains(err.Error(), n.replica.Snapshots().Path()+": no space left on device") {
 			t.Errorf("a snapshot on a full disk: %v", err)
 		}
 		n.clock.boot.Add(2 * int64(clustertime.SaveEvery))
 		put(t, n, "during") // with a newer receipt
-		if err := n.samples.Save(n.replica.snapshots()); !errors.Is(err, unix.ENOSPC) {
+		if err := n.samples.Save(n.replica.Snapshots()); !errors.Is(err, unix.ENOSPC) {
 			t.Errorf("a receipt on a full disk: %v", err)
 		}
 		put(t, n, "still going on")
 		drain()
-		if err := n.samples.Save(n.replica.snapshots()); err != nil {
+		if err := n.samples.Save(n.replica.Snapshots()); err != nil {
 			t.Errorf("a receipt when there is room again: %v", err)
 		}
 		if _, err := n.SaveSnapshot(); err != nil {
@@ -134,16 +134,16 @@ func TestFailedDiskUnderTheSnapshotFileStopsTheNode(t *testing.T) {
 		victim := c.others(l)[0]
 		put(t, l, "before")
 		c.converge()
-		unwritable, err := os.Open(victim.replica.snapshots().Path())
+		unwritable, err := os.Open(victim.replica.Snapshots().Path())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer unwritable.Close()
-		replaceFile(t, victim.replica.snapshots().Path(), unwritable)
+		replaceFile(t, victim.replica.Snapshots().Path(), unwritable)
 		if _, err := victim.SaveSnapshot(); err == nil {
 			t.Fatal("a snapshot was written to a disk that fails")
 		}
-		stopsBecause(t, victim, victim.replica.snapshots().Path())
+		stopsBecause(t, victim, victim.replica.Snapshots().Path())
 		put(t, l, "after")
 	})
 }
@@ -152,9 +152,9 @@ func TestFailedDiskUnderTheSnapshotFileStopsTheNode(t *testing.T) {
 func (tn *testNode) logFile(t *testing.T) string {
 	t.Helper()
 	if tn.cfg.LogStore == StoreBolt {
-		return tn.replica.logs.Path
+		return tn.replica.Logs.Path
 	}
-	segments, err := osutil.Glob(tn.replica.logs.Path, "*.wal")
+	segments, err := osutil.Glob(tn.replica.Logs.Path, "*.wal")
 	if err != nil {
 		t.Fatal(err)
 	}

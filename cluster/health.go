@@ -2,33 +2,33 @@ package cluster
 
 import (
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/clustertime"
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/leadership"
+	"limitd/cluster/internal/lease"
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peerview"
+	"limitd/cluster/internal/replica"
 )
 
 // health watches the disk, Raft's main loop and the calendar. It warns, transfers
 // leadership or stops the node.
 type health struct {
-	cfg       *Config
-	clock     Clock
-	awake     *clock.Awake
-	log       *slog.Logger
-	disk      *logstore.Disk
-	life      *lifecycle
-	replica   *replica
-	peers     *peerView
-	lead      *leaderState
-	clocks    *voterClocks
-	lease     *readLease
-	proposer  *proposer
-	transfers *transfers
+	*env.Env
+	replica   *replica.Replica
+	peers     *peerview.View
+	lead      *replica.LeaderState
+	clocks    *peerview.Clocks
+	lease     *lease.Lease
+	proposer  *leadership.Proposer
+	transfers *leadership.Transfers
 
 	diskFree  atomic.Int64
 	diskLow   atomic.Bool // of this node
@@ -38,16 +38,9 @@ type health struct {
 // watch looks for failures until Close. It does nothing else, and nothing that could
 // wait for the disk.
 func (hl *health) watch() {
-	t := time.NewTicker(clock.StepEvery)
-	defer t.Stop()
 	var writes writesUnderWay
 	var ceded int64
-	for {
-		select {
-		case <-hl.life.stopping:
-			return
-		case <-t.C:
-		}
+	for range hl.Life.Ticks(clock.StepEvery) {
 		hl.watchFailures(&writes)
 		hl.cede(&ceded)
 	}
@@ -57,26 +50,26 @@ func (hl *health) watch() {
 // been waiting for the disk for too long. Such a write cannot be taken back, and
 // may land at any time.
 func (hl *health) watchFailures(w *writesUnderWay) {
-	if err := hl.replica.fsm.Halted(); err != nil {
-		hl.life.fatal(err)
+	if err := hl.replica.FSM.Halted(); err != nil {
+		hl.Life.Fatal(err)
 		return
 	}
-	if err := hl.replica.snapshots().Failed(); err != nil {
-		hl.life.fatal(logstore.WithRemedy(err))
+	if err := hl.replica.Snapshots().Failed(); err != nil {
+		hl.Life.Fatal(logstore.WithRemedy(err))
 		return
 	}
-	if wait := w.look(hl.disk, hl.awake.Ran()); wait > hl.cfg.DiskStall {
-		hl.life.fatal(hl.unfinishedWrite(wait))
+	if wait := w.look(hl.Disk, hl.Awake.Ran()); wait > hl.Cfg.DiskStall {
+		hl.Life.Fatal(hl.unfinishedWrite(wait))
 		return
 	}
-	if r := hl.replica.raft.Load(); r != nil && r.State() == raft.Shutdown && !hl.life.isStopping() {
-		hl.life.fatal(fmt.Errorf("raft has stopped on %s", hl.replica.raftID))
+	if r := hl.replica.Raft(); r != nil && r.State() == raft.Shutdown && !hl.Life.IsStopping() {
+		hl.Life.Fatal(fmt.Errorf("raft has stopped on %s", hl.replica.RaftID))
 	}
 }
 
 // unfinishedWrite is the reason of a node whose disk hangs.
 func (hl *health) unfinishedWrite(wait time.Duration) error {
-	return fmt.Errorf("a write to %s has been stalled for %s (raft.disk_stall is %s): restart this node when the disk responds", hl.replica.logs.Path, wait.Round(time.Second), hl.cfg.DiskStall)
+	return fmt.Errorf("a write to %s has been stalled for %s (raft.disk_stall is %s): restart this node when the disk responds", hl.replica.Logs.Path, wait.Round(time.Second), hl.Cfg.DiskStall)
 }
 
 // writesUnderWay is the write and the truncation that wait for the disk.
@@ -102,35 +95,31 @@ func (w *oneWrite) waits(began *atomic.Int64, c logstore.BootClock, ran int64) t
 
 // achieved is a reign and its newest batch that took effect.
 type achieved struct {
-	reign     *leadership
+	reign     *replica.Leadership
 	committed int64
 }
+
+// writesDead is for how many tick intervals a leader may go without a commit.
+const writesDead = 6
 
 // watchWrites stops a node that leads and cannot write: its heartbeats would keep
 // the others from electing one that can.
 func (hl *health) watchWrites(w *clock.Lasting[achieved]) {
-	l := hl.lead.reign()
+	l := hl.lead.Active()
 	if l == nil {
 		*w = clock.Lasting[achieved]{}
 		return
 	}
-	quiet := w.Observe(achieved{l, hl.proposer.committed.Load()}, hl.awake.Ran())
-	if quiet > max(writesDead*tickEvery, hl.cfg.DiskStall) {
-		hl.life.fatal(fmt.Errorf("no write has succeeded on this leader for %s", quiet.Round(time.Second)))
+	quiet := w.Observe(achieved{l, hl.proposer.LastCommit()}, hl.Awake.Ran())
+	if quiet > max(writesDead*clustertime.TickEvery, hl.Cfg.DiskStall) {
+		hl.Life.Fatal(fmt.Errorf("no write has succeeded on this leader for %s", quiet.Round(time.Second)))
 	}
 }
 
 // probe asks raft's main loop for an answer again and again. What it asks for, to
 // bootstrap with nobody in it, every state refuses at once.
 func (hl *health) probe(r *raft.Raft) {
-	t := time.NewTicker(checkEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-hl.life.stopping:
-			return
-		case <-t.C:
-		}
+	for range hl.Life.Ticks(env.CheckEvery) {
 		answered := make(chan struct{})
 		go func() {
 			r.BootstrapCluster(raft.Configuration{}).Error()
@@ -145,21 +134,21 @@ func (hl *health) probe(r *raft.Raft) {
 // awaitProbe waits for the answer; false if the node is over. While a snapshot is
 // being installed the loop answers nothing.
 func (hl *health) awaitProbe(answered <-chan struct{}) bool {
-	w := clock.Lasting[int64]{Value: hl.newestStep(), Since: hl.awake.Ran()}
-	t := time.NewTicker(checkEvery)
+	w := clock.Lasting[int64]{Value: hl.newestStep(), Since: hl.Awake.Ran()}
+	t := time.NewTicker(env.CheckEvery)
 	defer t.Stop()
 	for {
 		select {
 		case <-answered:
 			return true
-		case <-hl.life.stopping:
+		case <-hl.Life.Stopping():
 			return false
-		case <-hl.life.halted:
+		case <-hl.Life.Halted():
 			return false
 		case <-t.C:
 		}
 		if err := hl.loopStuck(&w); err != nil {
-			hl.life.fatal(err)
+			hl.Life.Fatal(err)
 			return false
 		}
 	}
@@ -168,11 +157,11 @@ func (hl *health) awaitProbe(answered <-chan struct{}) bool {
 // loopStuck says that the loop has had the time in which it must answer; while a
 // snapshot is being installed, from its newest step on.
 func (hl *health) loopStuck(w *clock.Lasting[int64]) error {
-	wait := w.Observe(hl.newestStep(), hl.awake.Ran())
-	if wait <= hl.cfg.DiskStall {
+	wait := w.Observe(hl.newestStep(), hl.Awake.Ran())
+	if wait <= hl.Cfg.DiskStall {
 		return nil
 	}
-	if hl.disk.Stalled(hl.clock.Boot()) > hl.cfg.DiskStall/2 { // it waits for that, whoever notices first
+	if hl.Disk.Stalled(hl.Clock.Boot()) > hl.Cfg.DiskStall/2 { // it waits for that, whoever notices first
 		return hl.unfinishedWrite(wait)
 	}
 	return fmt.Errorf("the Raft main loop has not responded for %s", wait.Round(time.Second))
@@ -181,11 +170,11 @@ func (hl *health) loopStuck(w *clock.Lasting[int64]) error {
 // newestStep is the boot clock at the newest step of the installs that are under way;
 // idle: none is.
 func (hl *health) newestStep() int64 {
-	if hl.replica.trans.installs.Load() == 0 {
+	installing, at := hl.replica.Transport.InstallProgress()
+	if !installing {
 		return logstore.Idle
 	}
-	at := hl.replica.trans.progress.Load()
-	if cut := hl.disk.Deleting.Load(); cut != logstore.Idle {
+	if cut := hl.Disk.Deleting.Load(); cut != logstore.Idle {
 		at = max(at, cut)
 	}
 	return at
@@ -196,25 +185,25 @@ func (hl *health) newestStep() int64 {
 // slow disk would pass it round, a term each time. Should the message get lost, the silence of this node makes the others
 // elect, two to four heartbeat timeouts later.
 func (hl *health) cede(ceded *int64) {
-	boot := hl.clock.Boot()
-	begun := hl.disk.Writing.Load()
-	if !hl.replica.stuck(boot) || begun == *ceded || hl.awake.Paused(boot, int64(hl.cfg.Heartbeat)) || !hl.replica.leads() {
+	boot := hl.Clock.Boot()
+	begun := hl.Disk.Writing.Load()
+	if !hl.replica.Stuck(boot) || begun == *ceded || hl.Awake.Paused(boot, int64(hl.Cfg.Heartbeat)) || !hl.replica.Leads() {
 		return
 	}
-	if hl.transfers.rest() > 0 {
+	if hl.transfers.Rest() > 0 {
 		return
 	}
 	*ceded = begun
-	hl.lead.news.announce()
-	to, answer, err := hl.transfers.pass()
+	hl.lead.News.Announce()
+	to, answer, err := hl.transfers.Pass()
 	if err != nil {
-		hl.log.Warn("disk stalled; no voter can take over leadership", "error", err)
+		hl.Log.Warn("disk stalled; no voter can take over leadership", "error", err)
 		return
 	}
-	hl.log.Warn("disk stalled; transferring leadership", "to", datadir.NodeID(string(to.ID)), "waiting", time.Duration(boot-begun))
-	hl.life.background.Go(func() {
+	hl.Log.Warn("disk stalled; transferring leadership", "to", datadir.NodeID(string(to.ID)), "waiting", time.Duration(boot-begun))
+	hl.Life.Go(func() {
 		if err := <-answer; err != nil {
-			hl.log.Warn("leadership transfer failed; waiting for an election", "error", err)
+			hl.Log.Warn("leadership transfer failed; waiting for an election", "error", err)
 		}
 	})
 }

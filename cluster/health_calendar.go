@@ -2,22 +2,23 @@ package cluster
 
 import (
 	"time"
+
+	"limitd/cluster/internal/replica"
 )
 
 // The cluster's date is cluster time plus the calendar offset. It never follows
 // the wall clocks by itself, so each node compares the two and warns.
 const (
-	maxDrift   = 5 * time.Second // tolerated between the date and the voters' clocks
-	wallMaxAge = 5 * checkEvery  // of a peer's wall clock reading
-	warnAfter  = 3               // consecutive polls, since one answer may be delayed
-	warnEvery  = time.Hour
+	maxDrift  = 5 * time.Second // tolerated between the date and the voters' clocks
+	warnAfter = 3               // consecutive polls, since one answer may be delayed
+	warnEvery = time.Hour
 )
 
 // drift returns how far the date, under a calendar offset, is ahead of the voters'
 // median wall clock, if this node knows both.
 func (hl *health) drift(offset int64) (drift time.Duration, known bool) {
-	if now, ok := hl.lease.touch(); ok {
-		if wall, ok := hl.clocks.polledWall(now + offset); ok {
+	if now, ok := hl.lease.Touch(); ok {
+		if wall, ok := hl.clocks.PolledWall(now + offset); ok {
 			return time.Duration(now + offset - wall), true
 		}
 	}
@@ -27,9 +28,9 @@ func (hl *health) drift(offset int64) (drift time.Duration, known bool) {
 // otherZoneData returns the members whose time zone data differs from this node's,
 // including those too old to report it, which use their host's.
 func (hl *health) otherZoneData() (ids []string) {
-	for _, s := range hl.replica.configuration().Servers {
-		if p, ok := hl.peers.polledMember(s.ID); ok && p.status.ZoneData != hl.cfg.ZoneData {
-			ids = append(ids, name(s))
+	for _, s := range hl.replica.Configuration().Servers {
+		if p, ok := hl.peers.PolledMember(s.ID); ok && p.Status.ZoneData != hl.Cfg.ZoneData {
+			ids = append(ids, replica.NodeID(s))
 		}
 	}
 	return ids
@@ -56,13 +57,13 @@ type calendarReminders struct{ drift, zones reminder }
 
 // checkCalendar warns if calendar windows may turn over at the wrong moment.
 func (hl *health) checkCalendar(r *calendarReminders) {
-	boot := hl.clock.Boot()
-	if drift, _ := hl.drift(hl.replica.fsm.State().Offset); r.drift.due(drift.Abs() > maxDrift, boot) {
-		hl.log.Warn("cluster date differs from the voters' wall clocks; if the clocks are right, run the command",
-			"drift", drift.Round(time.Second), "command", "limitd cluster calendar --sync --addr "+hl.cfg.self().Resp)
+	boot := hl.Clock.Boot()
+	if drift, _ := hl.drift(hl.replica.FSM.State().Offset); r.drift.due(drift.Abs() > maxDrift, boot) {
+		hl.Log.Warn("cluster date differs from the voters' wall clocks; if the clocks are right, run the command",
+			"drift", drift.Round(time.Second), "command", "limitd cluster calendar --sync --addr "+hl.Self().Resp)
 	}
 	if others := hl.otherZoneData(); r.zones.due(len(others) > 0, boot) {
-		hl.log.Warn("members use different time zone data; run the same limitd version on all of them",
-			"zone_data", hl.cfg.ZoneData, "differing", others)
+		hl.Log.Warn("members use different time zone data; run the same limitd version on all of them",
+			"zone_data", hl.Cfg.ZoneData, "differing", others)
 	}
 }

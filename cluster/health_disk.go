@@ -8,6 +8,7 @@ import (
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peerview"
 )
 
 // A full disk stops a node: what cannot be written cannot be promised. So that not
@@ -20,14 +21,14 @@ import (
 // eighth more must be free before it counts as enough again.
 func (hl *health) checkDisk() {
 	var st unix.Statfs_t
-	if err := unix.Statfs(hl.cfg.DataDir, &st); err != nil {
-		hl.log.Warn("failed to read free disk space", "error", fmt.Errorf("statfs %s: %w", hl.cfg.DataDir, err))
+	if err := unix.Statfs(hl.Cfg.DataDir, &st); err != nil {
+		hl.Log.Warn("failed to read free disk space", "error", fmt.Errorf("statfs %s: %w", hl.Cfg.DataDir, err))
 		return
 	}
 	free := int64(st.Bavail) * int64(st.Bsize)
 	hl.diskFree.Store(free)
-	floor := hl.cfg.MinFreeDisk
-	if hl.replica.logs.Kind == StoreWal {
+	floor := hl.Cfg.MinFreeDisk
+	if hl.replica.Logs.Kind == StoreWal {
 		floor += logstore.SegmentSize // so that the next one finds room, and the node need not stop
 	}
 	was := hl.diskLow.Load()
@@ -38,39 +39,39 @@ func (hl *health) checkDisk() {
 	hl.diskLow.Store(low)
 	switch {
 	case low && !was:
-		hl.log.Warn("disk is nearly full; free some space, or this node will stop when it fills up",
-			"directory", hl.cfg.DataDir, "free", free, "limits.min_free_disk", hl.cfg.MinFreeDisk)
+		hl.Log.Warn("disk is nearly full; free some space, or this node will stop when it fills up",
+			"directory", hl.Cfg.DataDir, "free", free, "limits.min_free_disk", hl.Cfg.MinFreeDisk)
 	case was && !low:
-		hl.log.Info("disk space recovered", "directory", hl.cfg.DataDir, "free", free)
+		hl.Log.Info("disk space recovered", "directory", hl.Cfg.DataDir, "free", free)
 	}
 }
 
 // judgeDisks finds out whether a majority of the voters would be lost with those
 // that have little disk left. Voters that do not answer are lost already.
 func (hl *health) judgeDisks() {
-	boot := hl.clock.Boot()
+	boot := hl.Clock.Boot()
 	voters, low, gone := 0, 0, 0
-	for _, s := range hl.replica.configuration().Servers {
+	for _, s := range hl.replica.Configuration().Servers {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
 		voters++
-		if s.ID == hl.replica.serverID() {
+		if s.ID == hl.replica.ServerID() {
 			if hl.diskLow.Load() {
 				low++
 			}
 			continue
 		}
-		switch p, ok := hl.peers.polledPeer(datadir.NodeID(string(s.ID))); {
-		case ok && p.status.DiskLow: // also of one that has stopped since
+		switch p, ok := hl.peers.PolledPeer(datadir.NodeID(string(s.ID))); {
+		case ok && p.Status.DiskLow: // also of one that has stopped since
 			low++
-		case !ok || boot-p.heard > int64(unheard):
+		case !ok || boot-p.Heard > int64(peerview.Unheard):
 			gone++
 		}
 	}
 	lost := low > 0 && voters-low-gone < voters/2+1
-	if lost != hl.votersLow.Swap(lost) && hl.lead.leading() {
-		hl.log.Warn("quorum disk space changed; charges are refused while nearly full disks put the quorum at risk",
+	if lost != hl.votersLow.Swap(lost) && hl.lead.Leading() {
+		hl.Log.Warn("quorum disk space changed; charges are refused while nearly full disks put the quorum at risk",
 			"refused", lost, "voters", voters, "low", low, "unreachable", gone)
 	}
 }
@@ -78,51 +79,48 @@ func (hl *health) judgeDisks() {
 // leadElsewhere hands over from a leader whose disk is nearly full to the voter with
 // the most room: the cluster need not refuse what the others could keep.
 func (hl *health) leadElsewhere() {
-	if !hl.diskLow.Load() || hl.votersLow.Load() || !hl.lead.leading() || hl.transfers.rest() > 0 {
+	if !hl.diskLow.Load() || hl.votersLow.Load() || !hl.lead.Leading() || hl.transfers.Rest() > 0 {
 		return
 	}
 	to := hl.roomiest()
 	if to == "" {
 		return
 	}
-	hl.life.background.Go(func() {
-		err := hl.transfers.handOver(to)
-		if hl.life.isStopping() {
+	hl.Life.Go(func() {
+		err := hl.transfers.HandOver(to)
+		if hl.Life.IsStopping() {
 			return
 		}
 		if err != nil {
-			hl.log.Warn("disk is nearly full; leadership transfer failed", "to", datadir.NodeID(to), "error", err)
+			hl.Log.Warn("disk is nearly full; leadership transfer failed", "to", datadir.NodeID(to), "error", err)
 			return
 		}
-		hl.log.Warn("disk is nearly full; transferred leadership", "to", datadir.NodeID(to))
+		hl.Log.Warn("disk is nearly full; transferred leadership", "to", datadir.NodeID(to))
 	})
 }
 
 // roomiest is the raft id of the other voter that has the most free disk, and enough of
 // it; "": none that could take over.
 func (hl *health) roomiest() (raftID string) {
-	boot, most := hl.clock.Boot(), int64(-1)
-	for _, s := range hl.replica.configuration().Servers {
-		if s.Suffrage != raft.Voter || s.ID == hl.replica.serverID() {
+	boot, most := hl.Clock.Boot(), int64(-1)
+	for _, s := range hl.replica.Configuration().Servers {
+		if s.Suffrage != raft.Voter || s.ID == hl.replica.ServerID() {
 			continue
 		}
-		if _, err := hl.transfers.successor(string(s.ID)); err != nil {
+		if _, err := hl.transfers.Successor(string(s.ID)); err != nil {
 			continue
 		}
-		p, ok := hl.peers.polledPeer(datadir.NodeID(string(s.ID)))
-		room := p.status.DiskFree
-		if p.status.Slow {
+		p, ok := hl.peers.PolledPeer(datadir.NodeID(string(s.ID)))
+		room := p.Status.DiskFree
+		if p.Status.Slow {
 			room = 0 // the last choice
 		}
-		if ok && boot-p.heard <= int64(unheard) && !p.status.DiskLow && room > most {
+		if ok && boot-p.Heard <= int64(peerview.Unheard) && !p.Status.DiskLow && room > most {
 			raftID, most = string(s.ID), room
 		}
 	}
 	return raftID
 }
-
-// unheard is for how long a voter that answers is not taken for lost.
-const unheard = 5 * checkEvery
 
 // refusesCharges implements [Node.DiskLow].
 func (hl *health) refusesCharges() bool { return hl.diskLow.Load() || hl.votersLow.Load() }

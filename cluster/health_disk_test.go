@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
 	"limitd/internal/testutil/testenv"
 )
@@ -39,16 +40,16 @@ func TestVotersThatDoNotAnswerCountAsLostWithThoseThatFillUp(t *testing.T) {
 			{aLow: true, bLow: true, want: true},
 			{aLow: true, aGone: true, bLow: true, want: true},
 		} {
-			said := func(low, gone bool) polledPeer {
-				p := polledPeer{status: peerStatus{DiskLow: low}, heard: l.clock.Boot()}
-				if gone {
-					p.heard -= int64(unheard) + 1
-				}
-				return p
+			ofA, ofB := peerview.Status{RaftID: a.replica.RaftID, DiskLow: tt.aLow}, peerview.Status{RaftID: b.replica.RaftID, DiskLow: tt.bLow}
+			l.peers.NotePolled(ofA)
+			l.peers.NotePolled(ofB)
+			time.Sleep(peerview.Unheard + 1)
+			if !tt.aGone {
+				l.peers.NotePolled(ofA)
 			}
-			l.peers.polled.mu.Lock()
-			l.peers.polled.peers = map[string]polledPeer{a.cfg.ID: said(tt.aLow, tt.aGone), b.cfg.ID: said(tt.bLow, tt.bGone)}
-			l.peers.polled.mu.Unlock()
+			if !tt.bGone {
+				l.peers.NotePolled(ofB)
+			}
 			l.health.judgeDisks()
 			if got := l.DiskLow(); got != tt.want {
 				t.Errorf("%+v: charges are refused: %v", tt, got)
@@ -119,7 +120,7 @@ func TestInstallOnAFullDiskSucceedsWhenThereIsRoom(t *testing.T) {
 			compact(c.leader(victim))
 			cut := true
 			for _, n := range c.others(victim) {
-				n.compactor.takeSnapshot(n.replica.raft.Load())
+				n.compactor.takeSnapshot(n.replica.Raft())
 				cut = cut && n.Status().LogFirst > behind+1
 			}
 			return cut
@@ -172,23 +173,21 @@ func TestLeaderWhoseDiskIsLowHandsOverToTheOneWithTheMostRoom(t *testing.T) {
 			eventually(t, tn.cfg.ID+" to have it", func() bool { return has(tn, "before") })
 		}
 		eventually(t, "the leader to hear of both", func() bool {
-			_, ofA := l.peers.polledPeer(a.cfg.ID)
-			_, ofB := l.peers.polledPeer(b.cfg.ID)
+			_, ofA := l.peers.PolledPeer(a.cfg.ID)
+			_, ofB := l.peers.PolledPeer(b.cfg.ID)
 			return ofA && ofB
 		})
 		eventually(t, a.cfg.ID+" to have the most room", func() bool {
-			l.peers.polled.mu.Lock()
 			for id, free := range map[string]int64{a.cfg.ID: 1 << 50, b.cfg.ID: 1 << 51} {
-				p := l.peers.polled.peers[id]
-				p.status.DiskFree, p.status.DiskLow = free, id == b.cfg.ID // b has more, and not enough
-				l.peers.polled.peers[id] = p
+				p, _ := l.peers.PolledPeer(id)
+				p.Status.DiskFree, p.Status.DiskLow = free, id == b.cfg.ID // b has more, and not enough
+				l.peers.NotePolled(p.Status)
 			}
-			l.peers.polled.mu.Unlock()
 			got := l.health.roomiest()
-			if got == b.replica.raftID {
+			if got == b.replica.RaftID {
 				t.Fatalf("%s has too little room", got)
 			}
-			return got == a.replica.raftID
+			return got == a.replica.RaftID
 		})
 		eventually(t, "another node to lead", func() bool {
 			l.health.diskLow.Store(true)

@@ -9,6 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/clustertime"
+	"limitd/cluster/internal/env"
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
@@ -35,12 +37,12 @@ func TestLeaderThatCannotWriteStopsThoughItsTickWaits(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 1)
 		n := c.leader()
-		n.proposer.turn <- struct{}{} // a batch that never ends
-		defer n.proposer.endTurn()
-		n.runFor(tickEvery)
-		time.Sleep(2 * checkEvery) // a tick begins to wait
+		n.takeTurn() // a batch that never ends
+		defer n.Abort()
+		n.runFor(clustertime.TickEvery)
+		time.Sleep(2 * env.CheckEvery) // a tick begins to wait
 		if err := n.fatalReason(); err != nil {
-			t.Fatalf("after %s without a write: %v", tickEvery, err)
+			t.Fatalf("after %s without a write: %v", clustertime.TickEvery, err)
 		}
 		n.runFor(10 * time.Minute)
 		stopsBecause(t, n, "no write has succeeded")
@@ -58,7 +60,7 @@ func TestInstallIsNotAStuckLoopWhileItMoves(t *testing.T) {
 		answers := [2]chan raft.RPCResponse{make(chan raft.RPCResponse, 1), make(chan raft.RPCResponse, 1)}
 		var installs [2]raft.RPC
 		for i := range installs { // the second one is another leader's, and waits for the first
-			installs[i] = n.replica.trans.watchInstall(raft.RPC{Reader: strings.NewReader("the last bytes"), RespChan: answers[i]})
+			installs[i] = n.replica.Transport.WatchInstall(raft.RPC{Reader: strings.NewReader("the last bytes"), RespChan: answers[i]})
 			io.ReadAll(installs[i].Reader)
 		}
 		w := clock.Lasting[int64]{Value: n.health.newestStep(), Since: n.awake.Ran()}
@@ -112,7 +114,7 @@ func TestPauseIsNotTakenForAFailure(t *testing.T) {
 			now := n.clock.Boot()
 			return n.awake.Paused(now, int64(time.Hour)) && !n.awake.Paused(now, 0)
 		})
-		time.Sleep(2 * checkEvery)
+		time.Sleep(2 * env.CheckEvery)
 		release()
 		close(answer)
 		if !<-done || !<-probed {

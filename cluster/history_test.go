@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/env"
+	"limitd/internal/testutil/testenv"
 )
 
 // fork makes a stopped node the only voter of another history, from its own data or from backup.
@@ -74,11 +76,11 @@ func wantSuperseded(t *testing.T, tn *testNode, err error) {
 }
 
 func (tn *testNode) hearsRival(rival *testNode) bool {
-	return strings.Contains(tn.Status().Conflicts, rival.replica.raftID+"@")
+	return strings.Contains(tn.Status().Conflicts, rival.replica.RaftID+"@")
 }
 
 // unlist makes a node list only itself, as one does that has neither a file nor --peers.
-func unlist(cfg *Config) { cfg.Members = []Member{cfg.self()} }
+func unlist(cfg *Config) { cfg.Members = []Member{advice(*cfg).self()} }
 
 // slowNetwork takes some time to dial an address, and drops the packets to it if that is too long.
 type slowNetwork struct {
@@ -240,7 +242,7 @@ func TestDeadMachineDoesNotDelayARestartBesideALeader(t *testing.T) {
 		restarted.Close()
 		slowTo(dead, dropped, restarted)
 		began := time.Now()
-		if c.start(restarted); time.Since(began) >= synRetry {
+		if c.start(restarted); time.Since(began) >= time.Second { // when a lost SYN is repeated
 			t.Errorf("the start took %s", time.Since(began))
 		}
 	})
@@ -303,7 +305,7 @@ func TestNodeThatKnowsNoneOfTheMembersIsNoRival(t *testing.T) {
 		c.restart(others[0]) // it forgets whom it has seen
 		c.start(away)
 		for range 30 {
-			time.Sleep(checkEvery)
+			time.Sleep(env.CheckEvery)
 			if conflicts := away.Status().Conflicts + others[0].Status().Conflicts; conflicts != "" {
 				t.Fatalf("conflicts: %s", conflicts)
 			}
@@ -321,7 +323,7 @@ func TestEveryMemberOfARestoredClusterSupersedes(t *testing.T) {
 		joined.cfg.AutoJoin = true
 		c.start(joined)
 		c.awaitVoters(first, joined)
-		eventually(t, "the source to spread", func() bool { return joined.history.sourceID() == first.history.sourceID() })
+		eventually(t, "the source to spread", func() bool { return joined.history.SourceID() == first.history.SourceID() })
 		c.stop()
 		c.start(joined)
 		wantSuperseded(t, former, former.tryStart())
@@ -334,7 +336,7 @@ func TestMistakenForkStopsNobodyAndIsReportedByBothSides(t *testing.T) {
 		serving := c.others(mistake)
 		mistake.Close()
 		fork(mistake)
-		var log lockedBuffer
+		var log testenv.Output
 		unlist(&mistake.cfg)
 		mistake.cfg.Logger = logTo(&log)
 		c.start(mistake)
@@ -431,7 +433,7 @@ func TestForkOnEveryNodeStartsAtMostOneCluster(t *testing.T) {
 			}
 		}
 		for _, tn := range c.nodes { // as a supervisor would restart them
-			if tn.life.isStopping() {
+			if tn.life.IsStopping() {
 				_ = tn.tryStart()
 			}
 		}

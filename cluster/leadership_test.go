@@ -1,14 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"limitd/cluster/internal/leadership"
 	"limitd/fsm"
 )
 
@@ -29,22 +29,6 @@ func (c *testCluster) converge() fsm.State {
 		}
 	}
 	return want
-}
-
-func TestErrorOfApplyThatIsCertain(t *testing.T) {
-	for err, want := range map[error]fsm.Outcome{
-		raft.ErrNotLeader:                    fsm.Refused,
-		raft.ErrEnqueueTimeout:               fsm.Refused,
-		raft.ErrLeadershipTransferInProgress: fsm.Refused,
-		raft.ErrLeadershipLost:               fsm.Unknown,
-		raft.ErrRaftShutdown:                 fsm.Unknown,
-		raft.ErrAbortedByRestore:             fsm.Unknown,
-		errors.New("input/output error"):     fsm.Unknown,
-	} {
-		if got := outcomeOf(err); got != want {
-			t.Errorf("%v: %v, want %v", err, got, want)
-		}
-	}
 }
 
 // A leader that is cut off cannot know what becomes of its batch; the others go on
@@ -87,7 +71,7 @@ func TestFollowerCannotDecide(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 3)
 		for _, f := range c.others(c.leader()) {
-			if _, err := f.Begin(); !errors.Is(err, errNotLeading) {
+			if _, err := f.Begin(); !errors.Is(err, leadership.ErrNotLeading) {
 				t.Errorf("%s follows and begins: %v", f.cfg.ID, err)
 			}
 		}
@@ -173,13 +157,13 @@ func TestRestartKeepsStateAndIdentity(t *testing.T) {
 		want := c.converge()
 		ids := map[string]string{}
 		for _, n := range c.nodes {
-			ids[n.cfg.ID] = n.replica.raftID
+			ids[n.cfg.ID] = n.replica.RaftID
 		}
 		c.stop()
 		for _, n := range c.nodes {
 			c.start(n)
-			if n.replica.raftID != ids[n.cfg.ID] {
-				t.Errorf("%s came back as %s, it was %s", n.cfg.ID, n.replica.raftID, ids[n.cfg.ID])
+			if n.replica.RaftID != ids[n.cfg.ID] {
+				t.Errorf("%s came back as %s, it was %s", n.cfg.ID, n.replica.RaftID, ids[n.cfg.ID])
 			}
 		}
 		l := c.leader()
@@ -240,7 +224,7 @@ func TestForwardReachesTheLeaderOrNobody(t *testing.T) {
 			t.Errorf("the leader forwards to itself: %v, want refused", o)
 		}
 		for _, f := range c.others(l) {
-			eventually(t, f.cfg.ID+" to know the leader", f.peers.leaderKnown)
+			eventually(t, f.cfg.ID+" to know the leader", f.peers.LeaderKnown)
 			reply, o := f.Forward([]byte("x"), time.Second)
 			if want := l.cfg.ID + " got x"; o != fsm.Applied || string(reply) != want {
 				t.Errorf("%s got %q, %v; want %q", f.cfg.ID, reply, o, want)
@@ -262,7 +246,7 @@ func TestTransferToANamedNode(t *testing.T) {
 		if err := asked.Transfer("n9"); err == nil || !strings.Contains(err.Error(), "n9") {
 			t.Errorf("to nobody: %v", err)
 		}
-		eventually(t, "the successor to be caught up", func() bool { _, err := old.transfers.successor(to.cfg.ID); return err == nil })
+		eventually(t, "the successor to be caught up", func() bool { _, err := old.transfers.Successor(to.cfg.ID); return err == nil })
 		if err := asked.Transfer(to.cfg.ID); err != nil {
 			t.Fatal(err)
 		}
@@ -280,21 +264,20 @@ func TestTransfersAreSpaced(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 3)
 		l := c.leader()
-		l.transfers.transferred.Store(l.clock.Boot())
-		if err := l.transfers.handOver(""); err == nil || !strings.Contains(err.Error(), "has just ended") {
-			t.Errorf("right after a transfer: %v", err)
-		}
-		l.transfers.transferred.Store(0)
-		l.transfers.running.Lock()
-		defer l.transfers.running.Unlock()
-		l.lead.transferring.Store(true)
-		if err := l.transfers.handOver(""); err == nil || !strings.Contains(err.Error(), "in progress") {
+		l.takeTurn() // the transfer waits for it
+		done := make(chan error)
+		go func() { done <- l.transfers.HandOver("") }()
+		eventually(t, "the transfer to begin", l.lead.Transferring)
+		if err := l.transfers.HandOver(""); err == nil || !strings.Contains(err.Error(), "in progress") {
 			t.Errorf("during a transfer: %v", err)
 		}
 		if _, ok := l.Touch(); ok || l.Leading() {
 			t.Error("while it hands over it still answers")
 		}
-		l.lead.transferring.Store(false)
+		l.Abort()
+		if err := cmp.Or(<-done, l.transfers.HandOver("")); err == nil || !strings.Contains(err.Error(), "has just ended") {
+			t.Errorf("right after a transfer: %v", err)
+		}
 	})
 }
 
@@ -305,7 +288,7 @@ func TestNobodyToTransferTo(t *testing.T) {
 		l := c.leader()
 		c.sever(l)
 		l.clock.boot.Add(int64(testHeartbeat)) // what was acknowledged is old
-		if err := l.transfers.handOver(""); err == nil || !strings.Contains(err.Error(), "no other voter") {
+		if err := l.transfers.HandOver(""); err == nil || !strings.Contains(err.Error(), "no other voter") {
 			t.Errorf("cut off: %v", err)
 		}
 	})
@@ -320,15 +303,14 @@ func TestTransferAfterASlowBatchEnds(t *testing.T) {
 		l := c.leader()
 		put(t, l, "before")
 		to := c.others(l)[0]
-		eventually(t, "the successor to be caught up", func() bool { _, err := l.transfers.successor(to.cfg.ID); return err == nil })
-		l.proposer.turn <- struct{}{} // a batch in flight
-		l.transfers.transferred.Store(0)
+		eventually(t, "the successor to be caught up", func() bool { _, err := l.transfers.Successor(to.cfg.ID); return err == nil })
+		l.takeTurn() // a batch in flight
 		done := make(chan error)
-		go func() { done <- l.transfers.handOver(to.cfg.ID) }()
-		eventually(t, "the hand-over to begin", l.lead.transferring.Load)
+		go func() { done <- l.transfers.HandOver(to.cfg.ID) }()
+		eventually(t, "the hand-over to begin", l.lead.Transferring)
 		defer disks[to].holdWrites()()
-		l.awake.Advance(l.transfers.transferTime() - testHeartbeat/2)
-		l.proposer.endTurn()
+		l.awake.Advance(4*l.cfg.Election + time.Second - testHeartbeat/2) // almost all that a transfer waits for the batch
+		l.Abort()
 		if err := <-done; err == nil {
 			t.Errorf("%s leads, and cannot write its vote", to.cfg.ID)
 		}

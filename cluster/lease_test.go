@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"limitd/cluster/internal/logstore"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/logstore"
 )
 
 // stops waits until the node is out of touch and returns for how long it was in touch, by its
@@ -110,8 +110,8 @@ func TestFollowerThatDoesNotApplyIsOutOfTouch(t *testing.T) {
 		put(t, l, "b")
 		put(t, l, "c")
 		stops(t, f)
-		heard := f.lease.arrivals.heard.Load()
-		eventually(t, "another heartbeat", func() bool { return f.lease.arrivals.heard.Load() > heard })
+		heard := f.lease.LastHeard()
+		eventually(t, "another heartbeat", func() bool { return f.lease.LastHeard() > heard })
 		if _, ok := f.Touch(); ok {
 			t.Error("it hears the leader, has not applied what is committed, and answers")
 		}
@@ -125,17 +125,18 @@ func TestRequestOfAnOlderTermIsNoContact(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 1)
 		n := c.leader()
-		term := n.replica.raft.Load().CurrentTerm()
-		n.lease.heard(&raft.AppendEntriesRequest{Term: term - 1, LeaderCommitIndex: 1})
-		if n.lease.arrivals.heard.Load() != 0 || n.lease.arrivals.log.Load() != nil {
+		term := n.replica.Raft().CurrentTerm()
+		n.lead.SetTransferring(true) // so that it reports its lag like a follower
+		n.lease.Heard(&raft.AppendEntriesRequest{Term: term - 1, LeaderCommitIndex: 1})
+		if n.lease.LastHeard() != 0 || n.lease.Lag() >= 0 {
 			t.Error("an older term counts")
 		}
-		n.lease.heard(&raft.AppendEntriesRequest{Term: term}) // a heartbeat
-		if n.lease.arrivals.heard.Load() == 0 || n.lease.arrivals.log.Load() != nil {
+		n.lease.Heard(&raft.AppendEntriesRequest{Term: term}) // a heartbeat
+		if n.lease.LastHeard() == 0 || n.lease.Lag() >= 0 {
 			t.Error("a heartbeat is contact, and no more")
 		}
-		n.lease.heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: n.replica.raft.Load().CommitIndex()})
-		if n.lease.arrivals.newest(n.replica.hasApplied) == never {
+		n.lease.Heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: n.replica.Raft().CommitIndex()})
+		if n.lease.Lag() < 0 {
 			t.Error("a commit index that is applied does not count")
 		}
 	})
@@ -152,20 +153,20 @@ func TestFirstRequestOfANewLeaderIsNoProof(t *testing.T) {
 		inTouch(t, f)
 		c.sever(f) // from now on it hears what this test says
 		stops(t, f)
-		r := f.replica.raft.Load()
+		r := f.replica.Raft()
 		term, commit := r.CurrentTerm()+1, r.CommitIndex()
-		f.lease.heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
+		f.lease.Heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
 		if _, ok := f.Touch(); ok {
 			t.Error("it answers from what the leader before committed, as far as the new one knows")
 		}
-		f.replica.logs.Term.Note(commit+1, term) // the new leader's first entry
-		f.lease.heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
+		f.replica.Logs.Term.Note(commit+1, term) // the new leader's first entry
+		f.lease.Heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
 		if _, ok := f.Touch(); ok {
 			t.Error("the first entry of the term counts before it is committed")
 		}
-		f.replica.logs.Term.Note(commit, term)
+		f.replica.Logs.Term.Note(commit, term)
 		eventually(t, "a committed and applied entry of the term to count", func() bool {
-			f.lease.heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
+			f.lease.Heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
 			_, ok := f.Touch()
 			return ok
 		})
@@ -180,22 +181,22 @@ func TestFollowerThatSleptDoesNotAnswerFromWhatLayInTheKernel(t *testing.T) {
 		l := c.leader()
 		put(t, l, "a")
 		f := c.others(l)[0]
-		commit := l.replica.fsm.Applied()
-		eventually(t, "the follower to apply the batch", func() bool { return f.replica.fsm.Applied() >= commit })
+		commit := l.replica.FSM.Applied()
+		eventually(t, "the follower to apply the batch", func() bool { return f.replica.FSM.Applied() >= commit })
 		inTouch(t, f)
 		c.sever(f)
 		stops(t, f)
-		r := f.replica.raft.Load()
+		r := f.replica.Raft()
 		buffered := &raft.AppendEntriesRequest{Term: r.CurrentTerm(), LeaderCommitIndex: commit}
 		f.clock.boot.Add(int64(time.Hour))
-		f.lease.heard(buffered)
-		if f.lease.inTouch() {
+		f.lease.Heard(buffered)
+		if f.lease.InTouch() {
 			t.Error("right after the pause it answers")
 		}
 		resumed := f.clock.Boot()
 		eventually(t, "a heartbeat timeout to go by", func() bool {
-			f.lease.heard(buffered)
-			return f.lease.inTouch()
+			f.lease.Heard(buffered)
+			return f.lease.InTouch()
 		})
 		if took := time.Duration(f.clock.Boot() - resumed); took < testHeartbeat-pollSlack/2 {
 			t.Errorf("%s after the pause it answers; a heartbeat timeout is %s", took, testHeartbeat)
@@ -217,15 +218,15 @@ func TestRequestCountsFromItsArrivalThoughTheMainLoopIsBusy(t *testing.T) {
 		go tryPut(l, "b")
 		eventually(t, "its main loop to wait for the disk", func() bool { return f.disk.Writing.Load() != logstore.Idle })
 		c.sever(f)
-		term, commit := f.replica.raft.Load().CurrentTerm(), f.replica.raft.Load().CommitIndex()
+		term, commit := f.replica.Raft().CurrentTerm(), f.replica.Raft().CommitIndex()
 		for range 5 {
 			req := &raft.AppendEntriesRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.replica.raftID), Addr: []byte(l.cfg.self().Peer)},
+				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.replica.RaftID), Addr: []byte(l.self().Peer)},
 				Term:      term, LeaderCommitIndex: commit,
 			}
-			before := f.lease.arrivals.heard.Load()
-			go l.replica.trans.NetworkTransport.AppendEntries(f.replica.serverID(), raft.ServerAddress(f.cfg.self().Peer), req, &raft.AppendEntriesResponse{})
-			eventually(t, "the request to be noted", func() bool { return f.lease.arrivals.heard.Load() > before })
+			before := f.lease.LastHeard()
+			go l.replica.Transport.NetworkTransport.AppendEntries(f.replica.ServerID(), raft.ServerAddress(f.self().Peer), req, &raft.AppendEntriesResponse{})
+			eventually(t, "the request to be noted", func() bool { return f.lease.LastHeard() > before })
 		}
 	})
 }
@@ -237,21 +238,21 @@ func TestAppliedUpToACommitIndexThatIsNoCommand(t *testing.T) {
 		c := startTestCluster(t, 1)
 		n := c.leader()
 		put(t, n, "a")
-		if err := n.replica.raft.Load().Barrier(time.Second).Error(); err != nil {
+		if err := n.replica.Raft().Barrier(time.Second).Error(); err != nil {
 			t.Fatal(err)
 		}
-		commit := n.replica.raft.Load().CommitIndex()
+		commit := n.replica.Raft().CommitIndex()
 		if n.FSM().Applied() >= commit {
 			t.Fatal("the barrier is not the newest entry")
 		}
-		if !n.replica.hasApplied(commit) {
+		if !n.replica.HasApplied(commit) {
 			t.Error("only a barrier is not applied, which nobody applies")
 		}
-		if n.replica.hasApplied(commit + 1) {
+		if n.replica.HasApplied(commit + 1) {
 			t.Error("an entry that is not committed here counts as applied")
 		}
-		n.replica.logs.LastCommand.Store(commit) // as if the newest entry were a command
-		if n.replica.hasApplied(commit) {
+		n.replica.Logs.LastCommand.Store(commit) // as if the newest entry were a command
+		if n.replica.HasApplied(commit) {
 			t.Error("a command that is not applied counts")
 		}
 	})
@@ -279,7 +280,7 @@ func TestRequestThatWasOnItsWayForLongIsNoProof(t *testing.T) {
 		put(t, l, "a")
 		f := c.others(l)[0]
 		inTouch(t, f)
-		late, err := l.peers.port.StreamLayer().Dial(raft.ServerAddress(f.cfg.self().Peer), testPatience)
+		late, err := l.peers.Port.StreamLayer().Dial(raft.ServerAddress(f.self().Peer), testPatience)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -289,11 +290,11 @@ func TestRequestThatWasOnItsWayForLongIsNoProof(t *testing.T) {
 		}
 		eventually(t, "the open request to be older than a heartbeat timeout", func() bool {
 			now := f.clock.Boot()
-			return now-f.peers.port.SentAfter(l.replica.raftID, now) > int64(f.cfg.Heartbeat)
+			return now-f.peers.Port.SentAfter(l.replica.RaftID, now) > int64(f.cfg.Heartbeat)
 		})
 		stops(t, f)
-		f.lease.heard(&raft.AppendEntriesRequest{
-			RPCHeader: raft.RPCHeader{ID: []byte(l.replica.serverID())}, Term: l.replica.raft.Load().CurrentTerm(), LeaderCommitIndex: f.replica.raft.Load().CommitIndex(),
+		f.lease.Heard(&raft.AppendEntriesRequest{
+			RPCHeader: raft.RPCHeader{ID: []byte(l.replica.ServerID())}, Term: l.replica.Raft().CurrentTerm(), LeaderCommitIndex: f.replica.Raft().CommitIndex(),
 		})
 		if _, ok := f.Touch(); ok {
 			t.Error("a request that may be older than a heartbeat timeout proves that the state is current")

@@ -33,7 +33,7 @@ func TestOldCopyOfTheLogIsRefused(t *testing.T) {
 		c, n := oneStopped(t, false)
 		staleFile(t, c, n, logstore.Path("", n.cfg.LogStore))
 		for range 2 { // and the refusal leaves nothing that would let it in
-			refuses(t, n, n.replica.logs.Path, "old copy", "incarnation 1 ", "incarnation 2", mendsAlone)
+			refuses(t, n, n.replica.Logs.Path, "old copy", "incarnation 1 ", "incarnation 2", mendsAlone)
 		}
 		if _, err := Inspect(n.cfg.DataDir); err == nil || !strings.Contains(err.Error(), "old copy") {
 			t.Errorf("a recovery would take it: %v", err)
@@ -48,11 +48,11 @@ func TestOldCopyOfTheSameStartIsRefused(t *testing.T) {
 		c, n := oneStopped(t, false)
 		c.start(n)
 		put(t, c.leader(), "before the copy")
-		old := treeOf(t, n.replica.logs.Path)
+		old := treeOf(t, n.replica.Logs.Path)
 		put(t, n, "after the copy")
 		n.Close()
-		putTree(t, n.replica.logs.Path, old)
-		refuses(t, n, n.replica.logs.Path, "old copy", "ends at entry", mendsAlone)
+		putTree(t, n.replica.Logs.Path, old)
+		refuses(t, n, n.replica.Logs.Path, "old copy", "ends at entry", mendsAlone)
 	})
 }
 
@@ -69,7 +69,7 @@ func TestOldCopyOfTheSnapshotFile(t *testing.T) {
 		c, n = oneStopped(t, false)
 		staleFile(t, c, n, "snapshot.db")
 		changeLog(t, n, func(b logstore.Backend) error {
-			m, _ := n.replica.snapshots().Meta()
+			m, _ := n.replica.Snapshots().Meta()
 			return b.DeleteRange(1, m.Index+2)
 		})
 		refuses(t, n, "snapshot.db", "old copy", "in between is lost", mendsAlone)
@@ -82,19 +82,19 @@ func TestEmptiedLogNeedsItsSnapshot(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c, n := oneStopped(t, false)
-		path := n.replica.snapshots().Path()
+		path := n.replica.Snapshots().Path()
 		before, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.start(n)
 		put(t, c.leader(), "later still")
-		if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+		if err := n.compactor.takeSnapshot(n.replica.Raft()); err != nil {
 			t.Fatal(err)
 		}
-		m, _ := n.replica.snapshots().Meta()
-		n.replica.logs.SetBase(m.Index)
-		if err := n.replica.logs.DeleteRange(1, 1<<40); err != nil {
+		m, _ := n.replica.Snapshots().Meta()
+		n.replica.Logs.SetBase(m.Index)
+		if err := n.replica.Logs.DeleteRange(1, 1<<40); err != nil {
 			t.Fatal(err)
 		}
 		n.Close()
@@ -134,7 +134,7 @@ func TestOldTermOrVoteIsRefused(t *testing.T) {
 			changeLog(t, n, func(b logstore.Backend) error {
 				return b.SetValues(logstore.Values{key: tc.value})
 			})
-			refuses(t, n, n.replica.logs.Path, "old copy", tc.want, mendsAlone)
+			refuses(t, n, n.replica.Logs.Path, "old copy", tc.want, mendsAlone)
 		})
 	}
 }
@@ -157,7 +157,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 			_, b := oneStopped(t, false)
 			path := filepath.Join(a.cfg.DataDir, name)
 			putTree(t, path, treeOf(t, filepath.Join(b.cfg.DataDir, name)))
-			refuses(t, a, a.cfg.DataDir, datadir.IdentityFile, a.replica.raftID, b.replica.raftID, mendsAlone)
+			refuses(t, a, a.cfg.DataDir, datadir.IdentityFile, a.replica.RaftID, b.replica.RaftID, mendsAlone)
 		})
 	}
 }
@@ -172,11 +172,11 @@ func TestLostIdentityIsWrittenAnew(t *testing.T) {
 	} {
 		runVirtual(t, name, func(t *testing.T) {
 			c, n := oneStopped(t, false)
-			want, path := n.replica.raftID, filepath.Join(n.cfg.DataDir, datadir.IdentityFile)
+			want, path := n.replica.RaftID, filepath.Join(n.cfg.DataDir, datadir.IdentityFile)
 			lose(t, path)
 			c.start(n)
-			if b, _ := os.ReadFile(path); n.replica.raftID != want || string(b) != string(datadir.FormatIdentity(want)) {
-				t.Errorf("it is %s now, the file has %q; it was %s", n.replica.raftID, b, want)
+			if b, _ := os.ReadFile(path); n.replica.RaftID != want || string(b) != string(datadir.FormatIdentity(want)) {
+				t.Errorf("it is %s now, the file has %q; it was %s", n.replica.RaftID, b, want)
 			}
 		})
 	}
@@ -193,10 +193,10 @@ func TestNewestTermIsKnownAfterARestart(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.Close()
-			term := tn.replica.logs.CurrentTerm()
-			last, _ := tn.replica.logs.LastIndex()
+			term := tn.replica.Logs.CurrentTerm()
+			last, _ := tn.replica.Logs.LastIndex()
 			for i := range last + 1 {
-				got, was := n.replica.logs.Term.Covers(term, i), tn.replica.logs.Term.Covers(term, i)
+				got, was := n.replica.Logs.Term.Covers(term, i), tn.replica.Logs.Term.Covers(term, i)
 				if got && !was || !cut && got != was || i == last && !got {
 					t.Errorf("cut %v: entry %d is in term %d: %t, before the restart: %t", cut, i, term, got, was)
 				}

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/cluster/internal/replica"
+	"limitd/internal/testutil/testenv"
 )
 
 func autoJoins(c *Config) { c.AutoJoin = true }
@@ -15,13 +18,13 @@ func autoJoins(c *Config) { c.AutoJoin = true }
 func (tn *testNode) elsewhere() Config {
 	cfg := tn.cfg
 	cfg.Members = slices.Clone(cfg.Members)
-	cfg.Members[slices.Index(cfg.Members, cfg.self())] = Member{ID: cfg.ID, Resp: "elsewhere:1", Peer: freeAddr()}
+	cfg.Members[slices.Index(cfg.Members, tn.self())] = Member{ID: cfg.ID, Resp: "elsewhere:1", Peer: freeAddr()}
 	return cfg
 }
 
 func (c *testCluster) startUntilLogged(tn *testNode, text string) {
 	c.t.Helper()
-	var log lockedBuffer
+	var log testenv.Output
 	tn.cfg.Logger = logTo(&log)
 	c.start(tn)
 	eventually(c.t, "the log to say "+text, func() bool { return strings.Contains(log.String(), text) })
@@ -70,8 +73,8 @@ func TestAutoJoinRegistersAMoveButNotACopy(t *testing.T) {
 
 		c.restart(tn, func(cfg *Config) { *cfg = tn.elsewhere() })
 		eventually(t, "the new address", func() bool {
-			s, _ := findServer(tn.replica.committedConfiguration().servers, tn.cfg.ID)
-			return string(s.Address) == tn.cfg.self().Peer
+			s, _ := replica.FindServer(tn.replica.CommittedConfiguration().Servers, tn.cfg.ID)
+			return string(s.Address) == tn.self().Peer
 		})
 	})
 }
@@ -89,10 +92,10 @@ func TestAutoJoinDoesNotBootstrapBesideAnUnlistedSurvivor(t *testing.T) {
 			tn.Close()
 			tn.wipe()
 		}
-		var log lockedBuffer
+		var log testenv.Output
 		a.cfg.Logger = logTo(&log)
 		c.start(a)
-		eventually(t, "the survivor's call", func() bool { return a.members.caller.Load() != nil })
+		eventually(t, "the survivor's call", func() bool { return a.ownStatus().SawCluster })
 		c.start(b)
 		eventually(t, "a refusal", func() bool { return strings.Contains(log.String(), "refusing to bootstrap") })
 	})
@@ -109,7 +112,7 @@ func TestFollowerThatCannotDialTheLeaderIsNotReady(t *testing.T) {
 		eventually(t, "the only voter to lead", leader.Leading)
 		put(t, leader, "replicated")
 		eventually(t, "a follower that gets entries but is not ready", func() bool {
-			return has(follower, "replicated") && follower.lease.inTouch() && !follower.Status().Ready
+			return has(follower, "replicated") && follower.lease.InTouch() && !follower.Status().Ready
 		})
 		c.restart(leader, func(cfg *Config) { cfg.PeerListen = "" })
 		eventually(t, "readiness", func() bool { return follower.Status().Ready })
@@ -120,7 +123,7 @@ func TestAutomaticReplacementAsksNothingOfTheOperator(t *testing.T) {
 	t.Parallel()
 	for _, away := range []time.Duration{0, 130 * time.Millisecond, 1100 * time.Millisecond, 10100 * time.Millisecond} {
 		virtual(t, func(t *testing.T) {
-			var log lockedBuffer
+			var log testenv.Output
 			c := startTestCluster(t, 3, autoJoins, func(cfg *Config) { cfg.Logger = logTo(&log) })
 			put(t, c.leader(), "kept")
 			c.awaitVoters(c.nodes...)

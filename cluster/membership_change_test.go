@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/cluster/internal/env"
 )
 
 func TestClusterGrowsFromThreeToFiveAndBack(t *testing.T) {
@@ -21,7 +23,7 @@ func TestClusterGrowsFromThreeToFiveAndBack(t *testing.T) {
 		for _, tn := range c.nodes {
 			eventually(t, tn.cfg.ID+" to have all", func() bool { return has(tn, "before") && has(tn, "five") })
 		}
-		eventually(t, "n4 to forget that it joins", func() bool { return n4.members.joining.wants() == joinsNot })
+		eventually(t, "n4 to forget that it joins", func() bool { return !n4.members.Joins() })
 		if rows := n4.Nodes(); len(rows) != 5 {
 			t.Errorf("n4 sees %+v", rows)
 		}
@@ -81,7 +83,7 @@ func TestLeaderIsRemovedByWhoeverIsAsked(t *testing.T) {
 			c.awaitVoters(rest...)
 			put(t, c.leader(old), "after")
 			c.change(rest[0], Change{Op: ChangeRemove, ID: old.cfg.ID}) // made already
-			c.change(rest[0], Change{Op: ChangeRemove, ID: old.replica.raftID})
+			c.change(rest[0], Change{Op: ChangeRemove, ID: old.replica.RaftID})
 		})
 	}
 }
@@ -94,15 +96,15 @@ func TestLeaderIsDemotedAndPromotedAgain(t *testing.T) {
 		rest := c.others(old)
 		c.change(old, Change{Op: ChangeDemote, ID: old.cfg.ID})
 		c.awaitMembers(c.nodes, rest...)
-		if old.Leading() || old.members.role() != "nonvoter" {
-			t.Errorf("it is a %s", old.members.role())
+		if old.Leading() || old.members.Role() != "nonvoter" {
+			t.Errorf("it is a %s", old.members.Role())
 		}
 		c.refuses(rest[0], Change{Op: ChangeTransfer, ID: old.cfg.ID}, old.cfg.ID, "not a voter")
-		c.change(old, Change{Op: ChangeDemote, ID: old.replica.raftID}) // made already
+		c.change(old, Change{Op: ChangeDemote, ID: old.replica.RaftID}) // made already
 		c.restart(old)
 		put(t, c.leader(), "with two voters")
 		eventually(t, "the non-voter to follow", func() bool { return has(old, "with two voters") })
-		time.Sleep(2 * checkEvery) // in which a member that wants its vote gets it
+		time.Sleep(2 * env.CheckEvery) // in which a member that wants its vote gets it
 		c.awaitMembers(c.nodes, rest...)
 
 		c.change(old, Change{Op: ChangePromote, ID: old.cfg.ID})
@@ -120,7 +122,7 @@ func TestChangesThatMakeNoSenseAreRefused(t *testing.T) {
 			asked.AwaitLeader(testPatience)
 			for _, op := range []ChangeOp{ChangePromote, ChangeDemote, ChangeRemove} {
 				c.refuses(asked, Change{Op: op, ID: "n9"}, "n9 is not a member")
-				c.refuses(asked, Change{Op: op, ID: "n1-ffffffff"}, "n1-ffffffff is not a member", c.nodes[0].replica.raftID)
+				c.refuses(asked, Change{Op: op, ID: "n1-ffffffff"}, "n1-ffffffff is not a member", c.nodes[0].replica.RaftID)
 				c.refuses(asked, Change{Op: op}, "node ID is required")
 			}
 			c.refuses(asked, Change{Op: "grow", ID: "n1"}, "unknown membership change")
@@ -129,8 +131,8 @@ func TestChangesThatMakeNoSenseAreRefused(t *testing.T) {
 				c.refuses(asked, Change{Op: ChangeJoin, ID: "n4", Peer: peer}, "host:port")
 			}
 			c.refuses(asked, Change{Op: ChangeJoin, ID: "n4", Peer: "192.0.2.1:7380"}, "peers.insecure")
-			c.refuses(asked, Change{Op: ChangeJoin, ID: "n4", Peer: l.cfg.self().Peer}, l.cfg.self().Peer, "limitd cluster remove "+l.cfg.ID)
-			c.refuses(asked, Change{Op: ChangeJoin, ID: "n2-ffffffff", Peer: freeAddr()}, "n2 is already a member", c.nodes[1].replica.raftID, "limitd cluster remove n2")
+			c.refuses(asked, Change{Op: ChangeJoin, ID: "n4", Peer: l.self().Peer}, l.self().Peer, "limitd cluster remove "+l.cfg.ID)
+			c.refuses(asked, Change{Op: ChangeJoin, ID: "n2-ffffffff", Peer: freeAddr()}, "n2 is already a member", c.nodes[1].replica.RaftID, "limitd cluster remove n2")
 
 			err := asked.Change(Change{Op: ChangeJoin, ID: "n4", Peer: freeAddr()})
 			if !errors.Is(err, ErrNotNow) || !strings.Contains(err.Error(), "refused") {
@@ -148,7 +150,7 @@ func TestChangesThatWouldLoseTheQuorum(t *testing.T) {
 		l := c.leader()
 		dead, up := c.others(l)[0], c.others(l)[1]
 		dead.Close()
-		eventually(t, "the leader to miss it", func() bool { return !l.members.healthy(dead.replica.serverID()) })
+		time.Sleep(3 * testHeartbeat) // until the leader misses it
 		for _, asked := range []*testNode{l, up} {
 			for _, goes := range []*testNode{l, up} {
 				for op, doing := range map[ChangeOp]string{ChangeRemove: "removing", ChangeDemote: "demoting"} {
@@ -182,10 +184,10 @@ func TestForcedChangeWaitsForTheNodeThatIsNeeded(t *testing.T) {
 		dead.awaitListed()
 		up.awaitListed()
 		dead.Close()
-		eventually(t, "the leader to miss it", func() bool { return !l.members.healthy(dead.replica.serverID()) })
+		time.Sleep(3 * testHeartbeat) // until the leader misses it
 		done := make(chan error, 1)
 		go func() { done <- l.Change(Change{Op: ChangeRemove, ID: up.cfg.ID, Force: true}) }()
-		eventually(t, "the change to be in the log", func() bool { return !l.replica.configs.isListed(up.replica.serverID()) })
+		eventually(t, "the change to be in the log", func() bool { return !l.replica.Configs.IsListed(up.replica.ServerID()) })
 		eventually(t, "the leader to step down", func() bool { return !l.Leading() })
 		if _, o := tryPut(l, "nothing is admitted"); o == 0 {
 			t.Error("a batch took effect without a quorum")

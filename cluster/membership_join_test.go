@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +10,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/peer"
+	"limitd/cluster/internal/peerview"
+	"limitd/cluster/internal/replica"
+	"limitd/internal/testutil/testenv"
 )
 
 // waiting is a node without --join that waits for somebody to have it taken in: the
@@ -20,7 +22,7 @@ func (c *testCluster) waiting(id string) *testNode {
 		cfg.Join = nil
 		for _, tn := range c.nodes {
 			if tn.cfg.ID != id {
-				cfg.Members = append(cfg.Members, tn.cfg.self())
+				cfg.Members = append(cfg.Members, tn.self())
 			}
 		}
 	})
@@ -44,23 +46,23 @@ func TestNodeJoinsWhenAnOperatorAsksForIt(t *testing.T) {
 		l := c.leader()
 		n4 := c.waiting("n4")
 		c.start(n4)
-		eventually(t, "it to see the cluster", func() bool { return !n4.members.bootstrap().isMember() })
+		eventually(t, "it to see the cluster", func() bool { _, ok := n4.peers.PolledPeer(l.cfg.ID); return ok })
 		c.refuses(n4, Change{Op: ChangeLeave}, "not in a cluster yet")
-		c.refuses(l, Change{Op: ChangeJoin, ID: "n5", Peer: n4.cfg.self().Peer}, n4.replica.raftID, "not n5", "correct the peer address")
-		if n4.members.joining.wants() != joinsAsVoter {
+		c.refuses(l, Change{Op: ChangeJoin, ID: "n5", Peer: n4.self().Peer}, n4.replica.RaftID, "not n5", "correct the peer address")
+		if !n4.members.WantsVote() {
 			t.Error("it does not know that it was invited")
 		}
-		c.change(l, Change{Op: ChangeJoin, ID: "n4", Peer: n4.cfg.self().Peer, NonVoter: true})
+		c.change(l, Change{Op: ChangeJoin, ID: "n4", Peer: n4.self().Peer, NonVoter: true})
 		eventually(t, "n4 to follow", func() bool {
-			return n4.replica.raft.Load() != nil && n4.members.role() == "nonvoter" && n4.FSM().Applied() > 0
+			return n4.replica.Raft() != nil && n4.members.Role() == "nonvoter" && n4.FSM().Applied() > 0
 		})
-		if n4.members.joining.wants() != joinsAsNonVoter {
-			t.Errorf("it wants to be a %q", n4.members.joining.wants())
+		if !n4.members.Joins() || n4.members.WantsVote() {
+			t.Error("it does not join as a non-voter")
 		}
-		c.change(l, Change{Op: ChangeJoin, ID: "n4", Peer: n4.cfg.self().Peer}) // made already
+		c.change(l, Change{Op: ChangeJoin, ID: "n4", Peer: n4.self().Peer}) // made already
 		c.change(n4, Change{Op: ChangePromote, ID: "n4"})
 		c.awaitVoters(c.nodes...)
-		eventually(t, "it to forget that it joined", func() bool { return n4.members.joining.wants() == joinsNot })
+		eventually(t, "it to forget that it joined", func() bool { return !n4.members.Joins() })
 	})
 }
 
@@ -80,9 +82,7 @@ func TestJoinerIsStoppedAtEachStep(t *testing.T) {
 				defer reached.Store(true)
 				switch step {
 				case "when it was invited":
-					if _, err := l.members.invite(Change{ID: raftID, Peer: n4.cfg.self().Peer}, invitation{Voter: true}); err != nil {
-						t.Error(err)
-					}
+					l.invite(n4, true, "")
 				case "when it was a member":
 					if err := join(ctx, raftID, nonVoter); err != nil {
 						t.Error(err)
@@ -97,7 +97,7 @@ func TestJoinerIsStoppedAtEachStep(t *testing.T) {
 			if step == "when it had the log" {
 				eventually(t, "the log", func() bool { return has(n4, "before") })
 			}
-			raftID := n4.replica.raftID
+			raftID := n4.replica.RaftID
 			n4.Close()
 
 			n4.cfg.Join = nil
@@ -106,14 +106,14 @@ func TestJoinerIsStoppedAtEachStep(t *testing.T) {
 				t.Fatal(err)
 			}
 			err = n.Start()
-			if founded := n.replica.raft.Load() != nil; step != "when it had the log" && (err == nil || !strings.Contains(err.Error(), "--join") || founded) {
+			if founded := n.replica.Raft() != nil; step != "when it had the log" && (err == nil || !strings.Contains(err.Error(), "--join") || founded) {
 				t.Errorf("without --join: %v, raft runs: %v", err, founded)
 			}
 			n.Close()
 			n4.cfg.Join = join
 			c.start(n4)
-			if n4.replica.raftID != raftID {
-				t.Errorf("it was %s and is %s", raftID, n4.replica.raftID)
+			if n4.replica.RaftID != raftID {
+				t.Errorf("it was %s and is %s", raftID, n4.replica.RaftID)
 			}
 			c.awaitVoters(c.nodes...)
 			eventually(t, "all that was written", func() bool { return has(n4, "before") })
@@ -128,7 +128,7 @@ func TestLeaderChangesWhileANodeJoins(t *testing.T) {
 		old := c.leader()
 		n4 := c.newcomer("n4")
 		c.start(n4)
-		eventually(t, "n4 to be a member", func() bool { _, ok := findServer(old.replica.configuration().Servers, "n4"); return ok })
+		eventually(t, "n4 to be a member", func() bool { _, ok := replica.FindServer(old.replica.Configuration().Servers, "n4"); return ok })
 		old.Close()
 		next := c.leader(old)
 		c.awaitMembers(c.others(old), c.nodes...)
@@ -147,21 +147,21 @@ func TestNodeWithAnEmptyDiskReplacesTheMemberThatItWas(t *testing.T) {
 		put(t, l, "before")
 		n := c.others(l)[0]
 		other := c.others(l)[1]
-		id, old := n.cfg.ID, n.replica.raftID
+		id, old := n.cfg.ID, n.replica.RaftID
 		n.Close()
 		n.wipe()
 		c.start(n)
 		var err error
 		unreached := func() bool { return err != nil && strings.Contains(err.Error(), "cannot reach a joining node at") }
 		eventually(t, "the leader to reach it", func() bool { // unless it has given up before
-			err = l.Change(Change{Op: ChangeJoin, ID: id, Peer: n.cfg.self().Peer})
+			err = l.Change(Change{Op: ChangeJoin, ID: id, Peer: n.self().Peer})
 			return !unreached() || n.fatalReason() != nil
 		})
 		if !unreached() && (err == nil || !strings.Contains(err.Error(), old) || !strings.Contains(err.Error(), "limitd cluster remove "+id)) {
 			t.Errorf("the leader says: %v", err)
 		}
-		n.awaitFatal(old, n.replica.raftID, "limitd cluster remove "+id, "--join")
-		if n.replica.raft.Load() != nil {
+		n.awaitFatal(old, n.replica.RaftID, "limitd cluster remove "+id, "--join")
+		if n.replica.Raft() != nil {
 			t.Error("raft runs on an empty log")
 		}
 		n.forget()
@@ -174,11 +174,11 @@ func TestNodeWithAnEmptyDiskReplacesTheMemberThatItWas(t *testing.T) {
 		c.restart(n)
 		c.awaitVoters(c.nodes...)
 		eventually(t, "what was written before", func() bool { return has(n, "before") })
-		if n.replica.raftID == old {
+		if n.replica.RaftID == old {
 			t.Error("the new disk has the old raft id")
 		}
 		for _, row := range l.Nodes() {
-			if row.ID == id && row.RaftID != n.replica.raftID {
+			if row.ID == id && row.RaftID != n.replica.RaftID {
 				t.Errorf("the leader has %+v", row)
 			}
 		}
@@ -193,9 +193,9 @@ func TestNodeOfAnotherClusterIsNotTakenIn(t *testing.T) {
 		other := startTestCluster(t, 1)
 		x := other.leader()
 		put(t, x, "of its own")
-		c.refuses(l, Change{Op: ChangeJoin, ID: x.replica.raftID, Peer: x.cfg.self().Peer}, "n1 is already a member")
+		c.refuses(l, Change{Op: ChangeJoin, ID: x.replica.RaftID, Peer: x.self().Peer}, "n1 is already a member")
 		for _, id := range []string{"n4", "n4-00000000"} {
-			c.refuses(l, Change{Op: ChangeJoin, ID: id, Peer: x.cfg.self().Peer}, x.replica.raftID, "cluster")
+			c.refuses(l, Change{Op: ChangeJoin, ID: id, Peer: x.self().Peer}, x.replica.RaftID, "cluster")
 		}
 		c.awaitVoters(c.nodes...)
 	})
@@ -211,40 +211,15 @@ func TestNodeWithDataIsNotTakenIn(t *testing.T) {
 		out.awaitListed()
 		c.change(l, Change{Op: ChangeRemove, ID: out.cfg.ID})
 		out.awaitRemoved()
-		c.refuses(l, Change{Op: ChangeJoin, ID: out.replica.raftID, Peer: out.cfg.self().Peer}, out.replica.raftID, "already has cluster data", "move its data directory away", "--join")
+		c.refuses(l, Change{Op: ChangeJoin, ID: out.replica.RaftID, Peer: out.self().Peer}, out.replica.RaftID, "already has cluster data", "move its data directory away", "--join")
 	})
-}
-
-// The first node that it asks has not heard yet that the member before it was removed.
-func TestNewNodeDoesNotGiveUpWhenAMemberLagsBehind(t *testing.T) {
-	for _, joins := range []bool{true, false} {
-		t.Run(fmt.Sprint("joins: ", joins), func(t *testing.T) {
-			d := decideBootstrap(three[1], id2, three, []bootAnswer{
-				says(1, memberOf(id1, 9, id1, id3)),
-				silent(3, &peer.Refusal{Code: peer.RefusedMismatch, RaftID: id3, Text: "n2-00000002 is no member, but " + old2 + " is"}),
-			})
-			if d.action != bootWait {
-				t.Errorf("a member lags: %+v", d)
-			}
-			d = decideBootstrap(three[1], id2, three, []bootAnswer{
-				silent(1, errors.New("connection refused")),
-				silent(3, &peer.Refusal{Code: peer.RefusedMismatch, RaftID: id3, Text: "n2-00000002 is no member, but " + old2 + " is"}),
-			})
-			if joins {
-				d = d.joining(three[1])
-			}
-			if joins != (d.action == bootWait) {
-				t.Errorf("nobody but a member that lags answers: %+v", d)
-			}
-		})
-	}
 }
 
 func TestMemberIsMovedToAnotherPeerAddress(t *testing.T) {
 	changesAnAddress(t)
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
-		var log lockedBuffer
+		var log testenv.Output
 		c := startTestCluster(t, 3)
 		l := c.leader()
 		n := c.others(l)[0]
@@ -273,7 +248,7 @@ func TestMemberIsMovedToAnotherPeerAddress(t *testing.T) {
 		c.awaitVoters(c.nodes...)
 		put(t, c.leader(), "moved")
 		eventually(t, "the member to follow", func() bool { return has(n, "moved") })
-		if s, _ := findServer(l.replica.configuration().Servers, n.replica.raftID); s.Suffrage != raft.Voter || string(s.Address) != moved {
+		if s, _ := replica.FindServer(l.replica.Configuration().Servers, n.replica.RaftID); s.Suffrage != raft.Voter || string(s.Address) != moved {
 			t.Errorf("it is %+v", s)
 		}
 	})
@@ -312,22 +287,23 @@ func TestLeaderIsNotMovedToWhereItDoesNotListen(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 1)
 		l := c.leader()
-		base := l.replica.committedConfiguration()
-		for _, id := range []string{l.cfg.ID, l.replica.raftID} {
-			err := l.members.takeIn(t.Context(), base, Change{Op: ChangeJoin, ID: id, Peer: freeAddr()})
-			if err == nil || !strings.Contains(err.Error(), "is the leader and its peer address is "+l.cfg.self().Peer) || !strings.Contains(err.Error(), "restart it with the new address first") {
+		for _, id := range []string{l.cfg.ID, l.replica.RaftID} {
+			err := l.Change(Change{Op: ChangeJoin, ID: id, Peer: freeAddr()})
+			if err == nil || !strings.Contains(err.Error(), "is the leader and its peer address is "+l.self().Peer) || !strings.Contains(err.Error(), "restart it with the new address first") {
 				t.Errorf("%s: %v", id, err)
 			}
 		}
-		if s, _ := findServer(l.replica.configuration().Servers, l.replica.raftID); string(s.Address) != l.cfg.self().Peer {
+		if s, _ := replica.FindServer(l.replica.Configuration().Servers, l.replica.RaftID); string(s.Address) != l.self().Peer {
 			t.Errorf("it is %+v", s)
 		}
-		there := Change{Op: ChangeJoin, ID: l.cfg.ID, Peer: l.cfg.self().Peer}
-		if err := l.members.takeIn(t.Context(), base, there); err != nil {
+		there := Change{Op: ChangeJoin, ID: l.cfg.ID, Peer: l.self().Peer}
+		if err := l.Change(there); err != nil {
 			t.Errorf("it is there already: %v", err)
 		}
-		base.servers = []raft.Server{{ID: l.replica.serverID(), Suffrage: raft.Voter, Address: "127.0.0.1:1"}}
-		if err := l.members.takeIn(t.Context(), base, there); err != nil {
+		if err := l.replica.Raft().AddVoter(l.replica.ServerID(), raft.ServerAddress(freeAddr()), 0, 0).Error(); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.Change(there); err != nil {
 			t.Errorf("it was started with another address: %v", err)
 		}
 	})
@@ -345,44 +321,30 @@ func TestNodeThatTwoClustersInviteJoinsTheFirst(t *testing.T) {
 			cfg.Join = func(context.Context, string, bool) error { return errors.New("later") }
 		})
 		a.start(x)
-		ask := Change{Op: ChangeJoin, ID: "x", Peer: x.cfg.self().Peer, NonVoter: true}
-		if _, err := askStatus(lb.peers.port, ask.Peer, testPatience); err != nil { // it has a connection from before
+		ask := Change{Op: ChangeJoin, ID: "x", Peer: x.self().Peer, NonVoter: true}
+		if _, err := peerview.AskStatus(lb.peers.Port, ask.Peer, testPatience); err != nil { // it has a connection from before
 			t.Fatal(err)
 		}
-		if _, err := la.members.invite(ask, invitation{Leader: la.cfg.self().Peer}); err != nil {
-			t.Fatal(err)
-		}
-		b.refuses(lb, ask, x.replica.raftID, "was invited into cluster "+la.Status().ClusterID, "restart it")
+		la.invite(x, false, la.self().Peer)
+		b.refuses(lb, ask, x.replica.RaftID, "was invited into cluster "+la.Status().ClusterID, "restart it")
 		for _, to := range []struct {
 			from, to *testNode
 		}{{lb, x}, {x, lb}} {
-			conn, err := to.from.peers.port.StreamLayer().Dial(raft.ServerAddress(to.to.cfg.self().Peer), testPatience)
+			conn, err := to.from.peers.Port.StreamLayer().Dial(raft.ServerAddress(to.to.self().Peer), testPatience)
 			if err == nil {
 				conn.Close()
 			}
-			if !refusedAs(err, peer.RefusedCluster) {
-				t.Errorf("%s speaks to %s: %v", to.from.replica.raftID, to.to.replica.raftID, err)
+			if ref, ok := errors.AsType[*peer.Refusal](err); !ok || ref.Code != peer.RefusedCluster {
+				t.Errorf("%s speaks to %s: %v", to.from.replica.RaftID, to.to.replica.RaftID, err)
 			}
 		}
-		if len(lb.replica.configuration().Servers) != 1 {
-			t.Errorf("the other cluster has %+v", lb.replica.configuration().Servers)
+		if len(lb.replica.Configuration().Servers) != 1 {
+			t.Errorf("the other cluster has %+v", lb.replica.Configuration().Servers)
 		}
 		a.change(la, ask)
 		eventually(t, "it to follow the first", func() bool { return has(x, "of a") })
 		if has(x, "of b") {
 			t.Error("it has both")
-		}
-	})
-}
-
-func TestInvitationWithADamagedClusterID(t *testing.T) {
-	t.Parallel()
-	virtual(t, func(t *testing.T) {
-		c := startTestCluster(t, 1)
-		for _, id := range []string{"x", "00", strings.Repeat("0", 34)} {
-			if err := c.leader().members.accept(invitation{ClusterID: id}); err == nil || !strings.Contains(err.Error(), "invalid cluster ID") {
-				t.Errorf("%q: %v", id, err)
-			}
 		}
 	})
 }

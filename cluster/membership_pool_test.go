@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/membership"
 	"limitd/cluster/internal/votes"
 	"limitd/fsm"
 )
@@ -72,18 +73,13 @@ func TestDeadVotersAreReplaced(t *testing.T) {
 			t.Fatalf("%d members before the dead spares are due", n)
 		}
 		f.change(f.leader(), Change{Op: ChangeTransfer})
-		absences := &f.leader().members.absences
-		absences.mu.Lock()
-		for _, dead := range f.nodes[1:3] {
-			absences.since[dead.replica.serverID()] -= int64(votes.RemoveAfter)
-		}
-		absences.mu.Unlock()
+		f.leader().clock.boot.Add(int64(votes.RemoveAfter))
 		f.awaitMembers(append([]*testNode{f.nodes[0]}, f.nodes[3:]...), f.nodes[3:]...)
 	})
 	runVirtual(t, "by a node at the same address, or with the same name", func(t *testing.T) {
 		f := startFleet(t)
 		f.nodes[0].Close()
-		f.launch(func(c *Config) { c.Members[0].Peer = f.nodes[0].cfg.self().Peer })
+		f.launch(func(c *Config) { c.Members[0].Peer = f.nodes[0].self().Peer })
 		f.awaitVoters(f.nodes[1:]...)
 
 		namesake := f.launch(func(c *Config) { c.ID, c.Members[0].ID = "n2", "n2" })
@@ -136,7 +132,7 @@ func TestStoppingVotersHandOver(t *testing.T) {
 			t.Errorf("it took %v", took)
 		}
 		awaitOnlyVoters(t, fresh...)
-		if now := f.leader().Status().Term; now != term+1 || leaving.replica.configs.hasVoted() {
+		if now := f.leader().Status().Term; now != term+1 || leaving.replica.Configs.HasVoted() {
 			t.Errorf("a stopping node got leadership or a vote; the term went from %d to %d", term, now)
 		}
 	})
@@ -156,18 +152,20 @@ func TestStoppingVotersHandOver(t *testing.T) {
 		if err := f.nodes[0].Init(nil); err != nil {
 			t.Fatal(err)
 		}
-		release, err := f.leader().members.lockChanges(t.Context())
+		put(t, f.leader(), "kept")
+		awaitOnlyVoters(t, f.nodes...)
+		leader := f.leader()
+		turn, err := leader.Begin() // it cannot record the pool until Abort
 		if err != nil {
 			t.Fatal(err)
 		}
-		put(t, f.leader(), "kept")
-		awaitOnlyVoters(t, f.nodes...)
-		if err := f.leader().members.storePool(votes.Pool{}); err != nil { // in case the leader was quicker
-			t.Fatal(err)
+		erase := fsm.AppendEntry(nil, turn, []fsm.Effect{votes.Pool{}.Effect()}) // in case the leader was quicker
+		if _, o, _ := leader.CommitAndContinue(erase); o != fsm.Applied {
+			t.Fatal(o)
 		}
 		stopped := retire(f.nodes...)
 		time.Sleep(2 * time.Second)
-		release()
+		leader.Abort()
 		fresh := []*testNode{f.launch(), f.launch(), f.launch()}
 		stopped()
 		awaitOnlyVoters(t, fresh...)
@@ -195,7 +193,7 @@ func TestStoppingVotersHandOver(t *testing.T) {
 			t.Errorf("the first took %v", took)
 		}
 		eventually(t, "n2 to lead", func() bool { return f.nodes[1].Transfer("n2") == nil })
-		if took := retire(f.nodes[1])(); took < DefaultStopTimeout-shrinkTime || took >= DefaultStopTimeout {
+		if took := retire(f.nodes[1])(); took < DefaultStopTimeout-membership.ShrinkTime || took >= DefaultStopTimeout {
 			t.Errorf("the second took %v", took)
 		}
 		awaitOnlyVoters(t, f.nodes[2])

@@ -9,8 +9,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/membership"
 	"limitd/cluster/internal/peer"
+	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 )
 
 func TestNodeThatWasRemovedWhileItWasDownIsTold(t *testing.T) {
@@ -19,7 +23,7 @@ func TestNodeThatWasRemovedWhileItWasDownIsTold(t *testing.T) {
 		c := startTestCluster(t, 3)
 		l := c.leader()
 		dead := c.others(l)[0]
-		eventually(t, "it to have the log", func() bool { return !dead.replica.empty() }) // else it would wait to be taken in
+		eventually(t, "it to have the log", func() bool { return !dead.replica.Empty() }) // else it would wait to be taken in
 		dead.Close()
 		c.change(l, Change{Op: ChangeRemove, ID: dead.cfg.ID})
 		put(t, l, "without it")
@@ -71,7 +75,7 @@ func TestNodeThatWasReplacedUnderItsNodeIDIsTold(t *testing.T) {
 		c.start(now)
 		c.awaitVoters(c.others(old)...)
 		c.start(old)
-		old.awaitRemoved(now.replica.raftID + " replaced it as member " + old.cfg.ID)
+		old.awaitRemoved(now.replica.RaftID + " replaced it as member " + old.cfg.ID)
 		put(t, c.leader(old), "after")
 		c.awaitVoters(c.others(old)...)
 	})
@@ -88,10 +92,10 @@ func TestFounderThatIsRemovedBeforeItHeardOfALeaderIsTold(t *testing.T) {
 			c.start(tn)
 		}
 		eventually(t, "it to run raft", func() bool {
-			if slow.replica.raft.Load() == nil {
+			if slow.replica.Raft() == nil {
 				return false
 			}
-			slow.replica.trans.cut.Store(&all)
+			slow.replica.Transport.Cut.Store(&all)
 			return true
 		})
 		l := c.leader(slow)
@@ -123,65 +127,8 @@ func TestRemovedNodeHandsItsCallsOn(t *testing.T) {
 			return o == fsm.Applied && string(got) == "call"
 		}
 		eventually(t, "a call to be handed on", handsOn)
-		eventually(t, "raft to forget the leader", func() bool { _, id := out.replica.raft.Load().LeaderWithID(); return id == "" })
+		eventually(t, "raft to forget the leader", func() bool { _, id := out.replica.Raft().LeaderWithID(); return id == "" })
 		eventually(t, "a call to be handed on by hearsay", handsOn)
-	})
-}
-
-func TestWhatTheOthersSayOfANode(t *testing.T) {
-	virtual(t, func(t *testing.T) {
-		const self = id1
-		of := peer.Identity{Cluster: [16]byte{15: 0x0c}, Generation: 1}
-		n, err := Open(newTestCluster(t, 1).nodes[0].cfg, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer n.Close()
-		n.replica.raftID, n.replica.logged = self, of
-		n.replica.configs.see([]raft.Server{{ID: self}, {ID: id2}})
-		says := func(index uint64, committed bool, servers ...string) bootAnswer {
-			s := memberOf(id2, index, servers...)
-			s.setLineage(of)
-			s.ConfigCommitted = committed
-			return bootAnswer{status: &s}
-		}
-		from := func(a bootAnswer, raftID string, of peer.Identity) bootAnswer {
-			a.status.RaftID = raftID
-			a.status.setLineage(of)
-			return a
-		}
-		strange := bootAnswer{err: &peer.Refusal{Code: peer.RefusedMismatch, RaftID: id2, Text: "it is strange"}}
-		for _, c := range []struct {
-			name    string
-			answers []bootAnswer
-			removed bool
-			other   string
-			known   bool
-			doubt   bool
-		}{
-			{name: "it is a member", answers: []bootAnswer{says(9, true, self, id2)}, known: true},
-			{name: "a newer configuration without it", answers: []bootAnswer{says(9, true, id2)}, removed: true},
-			{name: "its place is taken", answers: []bootAnswer{says(9, true, old1, id2)}, removed: true, other: old1},
-			{name: "one of many knows", answers: []bootAnswer{says(5, true, self, id2), strange, says(9, true, id2)}, removed: true, known: true, doubt: true},
-			{name: "one that it has never seen", answers: []bootAnswer{from(says(9, true, id3), id3, of)}, doubt: true},
-			{name: "one that it has never seen, and that lists it", answers: []bootAnswer{from(says(9, true, self, id3), id3, of)}, known: true},
-			{name: "a member at the address of another one", answers: []bootAnswer{{member: three[2], status: says(9, true, id2).status}}, removed: true},
-			{name: "it is not committed", answers: []bootAnswer{says(9, false, id2)}, known: true},
-			{name: "older than the one with it", answers: []bootAnswer{says(4, true, id2)}, known: true},
-			{name: "of the same index, that another leader made", answers: []bootAnswer{says(5, true, id2)}, known: true},
-			{name: "another cluster", answers: []bootAnswer{from(says(9, true, id2), id2, peer.Identity{Cluster: [16]byte{15: 0x0d}, Generation: of.Generation})}, doubt: true},
-			{name: "another generation", answers: []bootAnswer{from(says(9, true, id2), id2, peer.Identity{Cluster: of.Cluster, Generation: of.Generation + 1})}, doubt: true},
-			{name: "nobody answers", answers: []bootAnswer{{err: errors.New("connection refused")}}},
-			{name: "it is refused", answers: []bootAnswer{strange}, doubt: true},
-			{name: "a new disk answers for another node", answers: []bootAnswer{{err: &peer.Refusal{Code: peer.RefusedMismatch, RaftID: id3, Local: true}}}},
-			{name: "another node answers", answers: []bootAnswer{{err: &peer.Refusal{Code: peer.RefusedReceiver, RaftID: id3}}}},
-			{name: "another cluster refuses it", answers: []bootAnswer{{err: &peer.Refusal{Code: peer.RefusedCluster, RaftID: id2}}}},
-		} {
-			h := hearOfSelf(self, 5, n.members.believed, c.answers)
-			if (h.removed != "") != c.removed || h.other != c.other || h.known != c.known || (h.doubt != "") != c.doubt || h.unlisted != "" {
-				t.Errorf("%s: %+v", c.name, h)
-			}
-		}
 	})
 }
 
@@ -200,12 +147,12 @@ func TestRemovedNodeIsToldByAMemberAtTheAddressOfAnother(t *testing.T) {
 		c.change(l, Change{Op: ChangeRemove, ID: gone.cfg.ID})
 		gone.awaitRemoved()
 		gone.Close()
-		at := gone.cfg.self().Peer
+		at := gone.self().Peer
 		c.restart(l, func(cfg *Config) { cfg.Members = []Member{{ID: cfg.ID, Peer: at}} })
 		c.leader(n, gone)
 		c.change(l, Change{Op: ChangeJoin, ID: l.cfg.ID, Peer: at})
 		c.start(n)
-		n.awaitRemoved("configuration", l.replica.raftID)
+		n.awaitRemoved("configuration", l.replica.RaftID)
 	})
 }
 
@@ -213,7 +160,7 @@ func TestRemovedNodeIsToldByAMemberAtTheAddressOfAnother(t *testing.T) {
 func TestLastSurvivorIsNotToldByStrangersThatItIsRemoved(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
-		var log lockedBuffer
+		var log testenv.Output
 		c := newTestCluster(t, 3)
 		for _, tn := range c.nodes {
 			tn.cfg.Logger = logTo(&log)
@@ -232,20 +179,21 @@ func TestLastSurvivorIsNotToldByStrangersThatItIsRemoved(t *testing.T) {
 		})
 		c.start(n)
 		eventually(t, "the new disk to be heard", func() bool {
-			_, err := askAnyone(n.peers.port, wiped.cfg.self().Peer, checkEvery)
-			return refusedAs(err, peer.RefusedMismatch)
+			_, err := peerview.AskAnyone(n.peers.Port, wiped.self().Peer, env.CheckEvery)
+			ref, ok := errors.AsType[*peer.Refusal](err)
+			return ok && ref.Code == peer.RefusedMismatch
 		})
-		strange := []bootAnswer{
-			{err: &peer.Refusal{Code: peer.RefusedReceiver, RaftID: wiped.replica.raftID, Text: "the member here is another one"}},
-			{err: &peer.Refusal{Code: peer.RefusedMismatch, RaftID: l.replica.raftID, Text: "it is strange"}},
+		strange := []peerview.Answer{
+			{Err: &peer.Refusal{Code: peer.RefusedReceiver, RaftID: wiped.replica.RaftID, Text: "the member here is another one"}},
+			{Err: &peer.Refusal{Code: peer.RefusedMismatch, RaftID: l.replica.RaftID, Text: "it is strange"}},
 		}
-		n.members.judgeMembership(strange)
+		n.members.JudgeMembership(strange)
 		for range 2 {
-			n.awake.Advance(2 * removedAfter)
+			n.awake.Advance(2 * membership.RemovedAfter)
 			n.pollOnce()
-			n.members.judgeMembership(strange)
-			n.awake.Advance(2 * removedAfter)
-			n.members.judgeMembership(strange)
+			n.members.JudgeMembership(strange)
+			n.awake.Advance(2 * membership.RemovedAfter)
+			n.members.JudgeMembership(strange)
 		}
 		if err := n.removedReason(); err != nil {
 			t.Fatal(err)
@@ -267,13 +215,13 @@ func TestNodeKnowsItsClusterBeforeItHearsOfALeader(t *testing.T) {
 		l := c.leader()
 		put(t, l, "a")
 		eventually(t, "all to have it", func() bool { return has(c.nodes[0], "a") && has(c.nodes[1], "a") && has(c.nodes[2], "a") })
-		want := l.replica.lineage()
+		want := l.replica.Lineage()
 		for _, tn := range c.nodes {
 			tn.Close()
 		}
 		c.start(l)
-		if got := l.replica.lineage(); l.replica.clusterID() != [16]byte{} || got != want || got.Generation != 1 {
-			t.Errorf("%+v, want %+v; applied: %x", got, want, l.replica.clusterID())
+		if got := l.replica.Lineage(); l.replica.ClusterID() != [16]byte{} || got != want || got.Generation != 1 {
+			t.Errorf("%+v, want %+v; applied: %x", got, want, l.replica.ClusterID())
 		}
 	})
 }

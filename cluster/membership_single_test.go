@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"limitd/cluster/internal/peer"
+	"limitd/cluster/internal/peerview"
 )
 
 // A cluster of one that was started by flags has grown; its first node loses its disk,
@@ -30,7 +31,7 @@ func TestFirstNodeOfAGrownClusterFoundsNoSecondOne(t *testing.T) {
 			begun := time.Now()
 			c.start(n1)
 			n1.awaitFatal("connected to peer address", "`limitd cluster remove n1 --addr ", "--join", n1.cfg.DataDir)
-			if n1.replica.raft.Load() != nil || !n1.replica.empty() {
+			if n1.replica.Raft() != nil || !n1.replica.Empty() {
 				t.Error("it has founded a cluster")
 			}
 			if left == "without one" {
@@ -58,7 +59,7 @@ func TestNodeAloneFoundsWhenNoMemberCalls(t *testing.T) {
 		go func() {
 			var err error
 			for range 100 {
-				if _, err = askAnyone(other, n.cfg.self().Peer, time.Second); err == nil {
+				if _, err = peerview.AskAnyone(other, n.self().Peer, time.Second); err == nil {
 					break
 				}
 				time.Sleep(5 * time.Millisecond)
@@ -100,7 +101,7 @@ func TestNodeThatIsInvitedWhileItListensJoins(t *testing.T) {
 			ctx, cancel := context.WithTimeout(context.Background(), testPatience)
 			defer cancel()
 			for err != nil && ctx.Err() == nil {
-				err = l.Change(Change{Op: ChangeJoin, ID: "n2", Peer: n2.cfg.self().Peer})
+				err = l.Change(Change{Op: ChangeJoin, ID: "n2", Peer: n2.self().Peer})
 				time.Sleep(time.Millisecond)
 			}
 			asked <- err
@@ -122,9 +123,9 @@ func TestWhichHelloTellsOfACluster(t *testing.T) {
 		h    peer.Hello
 		want bool
 	}{
-		{"a new node", peer.Hello{RaftID: id2}, false},
-		{"one of a cluster", peer.Hello{RaftID: id2, Identity: peer.Identity{Cluster: [16]byte{1}, Generation: 1}}, true},
-		{"a founder that has not heard of a leader", peer.Hello{RaftID: id2, Expect: old1}, true},
+		{"a new node", peer.Hello{RaftID: "n2-00000002"}, false},
+		{"one of a cluster", peer.Hello{RaftID: "n2-00000002", Identity: peer.Identity{Cluster: [16]byte{1}, Generation: 1}}, true},
+		{"a founder that has not heard of a leader", peer.Hello{RaftID: "n2-00000002", Expect: "n1-000000ff"}, true},
 	} {
 		if got := c.h.HasCluster(); got != c.want {
 			t.Errorf("%s: %v", c.name, got)

@@ -9,6 +9,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/peer"
+	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 )
 
 // What tests of the membership have in common.
@@ -33,10 +37,10 @@ func (c *testCluster) newcomer(id string, change ...func(*Config)) *testNode {
 func (c *testCluster) joinFor(tn *testNode) func(context.Context, string, bool) error {
 	return func(_ context.Context, raftID string, nonVoter bool) error {
 		for _, member := range c.running(tn) {
-			if member.replica.raft.Load() == nil {
+			if member.replica.Raft() == nil {
 				continue
 			}
-			err := member.Change(Change{Op: ChangeJoin, ID: raftID, Peer: tn.cfg.self().Peer, NonVoter: nonVoter})
+			err := member.Change(Change{Op: ChangeJoin, ID: raftID, Peer: tn.self().Peer, NonVoter: nonVoter})
 			if err != nil && !errors.Is(err, ErrNotNow) {
 				err = fmt.Errorf("%w: %w", ErrJoinRefused, err)
 			}
@@ -79,16 +83,16 @@ func (c *testCluster) awaitMembers(nodes []*testNode, voters ...*testNode) {
 	c.t.Helper()
 	want := map[string]bool{}
 	for _, tn := range nodes {
-		want[tn.replica.raftID] = false
+		want[tn.replica.RaftID] = false
 	}
 	for _, tn := range voters {
-		want[tn.replica.raftID] = true
+		want[tn.replica.RaftID] = true
 	}
 	for _, tn := range nodes {
 		var got map[string]bool
 		for deadline := time.Now().Add(testPatience); ; time.Sleep(5 * time.Millisecond) {
 			got = map[string]bool{}
-			for _, s := range tn.replica.configuration().Servers {
+			for _, s := range tn.replica.Configuration().Servers {
 				got[string(s.ID)] = s.Suffrage == raft.Voter
 			}
 			if fmt.Sprint(got) == fmt.Sprint(want) {
@@ -110,7 +114,7 @@ func (c *testCluster) awaitVoters(nodes ...*testNode) {
 // cluster the others need not wait for it.
 func (tn *testNode) awaitListed() {
 	tn.cluster.t.Helper()
-	eventually(tn.cluster.t, tn.cfg.ID+" to know that it is a member", func() bool { return tn.members.listedAt() > 0 })
+	eventually(tn.cluster.t, tn.cfg.ID+" to know that it is a member", func() bool { _, ok := tn.replica.Configs.Listed(); return ok })
 }
 
 // awaitRemoved waits until a node was told that it is no member any more.
@@ -122,7 +126,7 @@ func (tn *testNode) awaitRemoved(words ...string) {
 	if !errors.Is(err, ErrRemoved) {
 		t.Errorf("%v is no ErrRemoved", err)
 	}
-	for _, w := range append(words, tn.replica.raftID, tn.cfg.DataDir, "--join") {
+	for _, w := range append(words, tn.replica.RaftID, tn.cfg.DataDir, "--join") {
 		if !strings.Contains(err.Error(), w) {
 			t.Errorf("%q is not said: %v", w, err)
 		}
@@ -151,7 +155,16 @@ func (tn *testNode) forget() {
 	tn.died, tn.out = nil, nil
 }
 
-func logTo(w *lockedBuffer) *slog.Logger { return slog.New(slog.NewTextHandler(w, nil)) }
+func logTo(w *testenv.Output) *slog.Logger { return slog.New(slog.NewTextHandler(w, nil)) }
 
 // wipe gives a node that was closed an empty disk.
 func (tn *testNode) wipe() { tn.cfg.DataDir = tn.cluster.t.TempDir() }
+
+// invite makes only the first step of adding a node. leader is a peer address, or "".
+func (tn *testNode) invite(to *testNode, voter bool, leader string) {
+	s := tn.Status()
+	request := fmt.Appendf(nil, `{"voter":%t,"leader":%q,"cluster_id":%q,"generation":%d}`, voter, leader, s.ClusterID, s.Generation)
+	if reply, o := tn.peers.Port.Call(to.self().Peer, peer.KindInvite, request, testPatience); o != fsm.Applied || reply[0] != 0 {
+		tn.cluster.t.Errorf("the invitation: %v, %q", o, reply)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/env"
 	"limitd/fsm"
 	"limitd/internal/base/osutil"
 	"limitd/snapshot"
@@ -25,7 +26,7 @@ func (n *Node) mend(err error) error {
 	case err == nil, errors.As(err, &m), errors.Is(err, ErrVersion):
 		return err
 	case errors.As(err, &u), errors.Is(err, snapshot.ErrDamaged), errors.Is(err, fsm.ErrUntrusted), errors.Is(err, datadir.ErrIdentity):
-		return mended{err, n.cfg.mending()}
+		return mended{err, advice(n.cfg).mending()}
 	}
 	return err
 }
@@ -37,11 +38,20 @@ type mended struct {
 }
 
 func (m mended) Error() string { return m.error.Error() + ". " + m.todo }
+
 func (m mended) Unwrap() error { return m.error }
+
+// advice writes the repair instructions for a node with this configuration.
+type advice Config
+
+func (c advice) self() Member {
+	m, _ := env.FindMember(c.Members, c.ID)
+	return m
+}
 
 // mending is what to type when the data directory of this node cannot be trusted
 // any more.
-func (c Config) mending() string {
+func (c advice) mending() string {
 	free := c.freeName()
 	dir, away := osutil.ShellQuote(c.DataDir), osutil.ShellQuote(free)
 	restore := fmt.Sprintf("`limitd snapshot restore %s --data-dir %s --node %s --peer-listen %s`", osutil.ShellQuote(c.newestBackup(free)), dir, c.ID, c.self().Peer)
@@ -60,7 +70,7 @@ func (c Config) mending() string {
 }
 
 // replacement is how a node that lists other members comes back with an empty directory.
-func (c Config) replacement(move string) string {
+func (c advice) replacement(move string) string {
 	const placeholder = " (ADDRESS is the client address of a healthy member)"
 	if c.AutoJoin && c.Join == nil {
 		if self := c.self(); self.Renumbered() { // an empty node would get another ID, and replace nobody
@@ -76,12 +86,12 @@ func (c Config) replacement(move string) string {
 	return c.replaceThrough("ADDRESS", move) + placeholder
 }
 
-func (c Config) replaceThrough(member, move string) string {
+func (c advice) replaceThrough(member, move string) string {
 	return fmt.Sprintf("`limitd cluster remove %s --addr %s`, %s, and start this node with `--join %s`", c.ID, member, move, member)
 }
 
 // freeName is a name for the data directory to be moved to.
-func (c Config) freeName() string {
+func (c advice) freeName() string {
 	dir := filepath.Clean(c.DataDir)
 	for n := 1; ; n++ {
 		name := fmt.Sprintf("%s.damaged-%d", dir, n)
@@ -93,7 +103,7 @@ func (c Config) freeName() string {
 
 // newestBackup is the newest saved snapshot in the data directory, once that is
 // moved to away; FILE if there is none.
-func (c Config) newestBackup(away string) string {
+func (c advice) newestBackup(away string) string {
 	saved, _ := osutil.Glob(filepath.Join(c.DataDir, backupsDir), "*.snapshot")
 	if len(saved) == 0 {
 		return "FILE"

@@ -20,7 +20,7 @@ import (
 
 // What can be put right without a new directory must not tell to throw one away.
 func TestOnlyWhatIsForEverIsToldHowToReplaceTheNode(t *testing.T) {
-	n := &Node{cfg: Config{ID: "n2", DataDir: t.TempDir(), Members: []Member{{"n1", "127.0.0.1:6381", "127.0.0.1:7381"}, {"n2", "127.0.0.1:6382", "127.0.0.1:7382"}}}}
+	n := &Node{cfg: Config{ID: "n2", DataDir: t.TempDir(), Members: []Member{{ID: "n1", Resp: "127.0.0.1:6381", Peer: "127.0.0.1:7381"}, {ID: "n2", Resp: "127.0.0.1:6382", Peer: "127.0.0.1:7382"}}}}
 	for _, tc := range []struct {
 		name string
 		err  error
@@ -55,11 +55,11 @@ func TestOnlyWhatIsForEverIsToldHowToReplaceTheNode(t *testing.T) {
 
 func TestMendingNamesWhatIsThere(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "n1")
-	c := Config{ID: "n1", DataDir: dir, Members: []Member{{"n1", "127.0.0.1:6381", "127.0.0.1:7381"}}}
+	c := Config{ID: "n1", DataDir: dir, Members: []Member{{ID: "n1", Resp: "127.0.0.1:6381", Peer: "127.0.0.1:7381"}}}
 	wants := func(words ...string) {
 		t.Helper()
 		for _, w := range words {
-			if got := c.mending(); !strings.Contains(got, w) {
+			if got := advice(c).mending(); !strings.Contains(got, w) {
 				t.Errorf("it does not say %q: %s", w, got)
 			}
 		}
@@ -99,7 +99,7 @@ func TestMendingFitsHowTheNodeJoins(t *testing.T) {
 			"If this node is the only one"},
 	} {
 		tc.cfg.AutoJoin, tc.cfg.DataDir = true, "d"
-		if got := tc.cfg.mending(); !strings.Contains(got, tc.want) {
+		if got := advice(tc.cfg).mending(); !strings.Contains(got, tc.want) {
 			t.Errorf("%s: %s", tc.name, got)
 		}
 	}

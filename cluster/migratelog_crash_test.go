@@ -24,7 +24,7 @@ func TestACrashOfAMigrationLeavesOneStoreOrTheOther(t *testing.T) {
 			put(t, stopped.leader(), "before")
 			put(t, stopped.nodes[0], "later")
 			stopped.nodes[0].Close()
-			raftID, sound = stopped.nodes[0].replica.raftID, dirContents(t, stopped.nodes[0].cfg.DataDir)
+			raftID, sound = stopped.nodes[0].replica.RaftID, dirContents(t, stopped.nodes[0].cfg.DataDir)
 		})
 		for point, switched := range migrationPoints {
 			runSerially(t, from+" "+point, func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestACrashOfAMigrationLeavesOneStoreOrTheOther(t *testing.T) {
 				}
 				n.cfg.LogStore = to
 				c.start(n)
-				if c.leader(); !has(n, "before") || !has(n, "later") || n.replica.raftID != raftID {
+				if c.leader(); !has(n, "before") || !has(n, "later") || n.replica.RaftID != raftID {
 					t.Error("after the migration keys are gone")
 				}
 				n.Close()

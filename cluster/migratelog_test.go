@@ -28,7 +28,7 @@ func TestMigratedNodeGoesOn(t *testing.T) {
 		n := c.nodes[0]
 		dir := n.cfg.DataDir
 		put(t, c.leader(), "before")
-		if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+		if err := n.compactor.takeSnapshot(n.replica.Raft()); err != nil {
 			t.Fatal(err)
 		}
 		put(t, n, "later")
@@ -58,11 +58,11 @@ func TestMigratedNodeGoesOn(t *testing.T) {
 			}
 			refusesStore(t, n.cfg, to, from)
 			n.cfg.LogStore = to
-			raftID := n.replica.raftID
+			raftID := n.replica.RaftID
 			c.start(n)
 			c.leader()
-			if now := n.FSM().State(); !has(n, "before") || !has(n, "later") || n.replica.raftID != raftID || now.Last < st.Last || n.Status().LogStore != to {
-				t.Errorf("%s in %s goes on with %+v after %s with %+v", n.replica.raftID, to, now, raftID, st)
+			if now := n.FSM().State(); !has(n, "before") || !has(n, "later") || n.replica.RaftID != raftID || now.Last < st.Last || n.Status().LogStore != to {
+				t.Errorf("%s in %s goes on with %+v after %s with %+v", n.replica.RaftID, to, now, raftID, st)
 			}
 		}
 	})

@@ -15,9 +15,17 @@ import (
 	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/clustertime"
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/failover"
+	"limitd/cluster/internal/formats"
+	"limitd/cluster/internal/leadership"
+	"limitd/cluster/internal/lease"
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/membership"
 	"limitd/cluster/internal/peer"
+	"limitd/cluster/internal/peerview"
 	"limitd/cluster/internal/recovery"
+	"limitd/cluster/internal/replica"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -34,35 +42,32 @@ type Node struct {
 	disk  *logstore.Disk
 	cache *raft.LogCache
 
-	life      *lifecycle
-	replica   *replica
-	peers     *peerView
-	lead      *leaderState
-	formats   *formatVersions
+	env       *env.Env
+	life      *env.Lifecycle
+	replica   *replica.Replica
+	peers     *peerview.View
+	lead      *replica.LeaderState
+	formats   *formats.Negotiator
 	samples   *clustertime.Samples
-	clocks    *voterClocks
+	clocks    *peerview.Clocks
 	time      *clustertime.Keeper
-	lease     *readLease
-	proposer  *proposer
-	notices   *notices
-	transfers *transfers
-	failover  *failover
-	detector  *detector
-	outage    *outage
-	trips     *roundTrips
-	reach     *reachability
-	slow      *slowLeader
+	follower  *clustertime.Follower
+	lease     *lease.Lease
+	proposer  *leadership.Proposer
+	notices   *leadership.Notices
+	transfers *leadership.Transfers
+	failover  *failover.Elections
+	detector  *failover.Detector
+	monitor   *failover.Monitor
 	health    *health
 	compactor *compactor
-	members   *membership
-	history   *history
+	members   *membership.Manager
+	history   *membership.History
 
 	startedAt   int64 // wall clock
 	startedBoot int64
 	started     bool
 	wasReady    atomic.Bool
-	restarting  atomic.Bool
-	directing   atomic.Int32 // calls of Recover that are giving their orders
 	closeOnce   sync.Once
 	closeErr    error
 }
@@ -71,79 +76,39 @@ type Node struct {
 // calls in the other direction go through function fields.
 func newNode(cfg Config) *Node {
 	n := &Node{cfg: cfg, clock: cfg.Clock, log: cfg.Logger, startedAt: cfg.Clock.Wall(), startedBoot: cfg.Clock.Boot()}
-	n.awake = clock.NewAwake(n.clock, cfg.Heartbeat)
-	n.disk = logstore.NewDisk(n.clock, n.fatal)
-	n.life = &lifecycle{fatal: n.fatal, stopping: make(chan struct{}), halted: make(chan struct{}), ended: make(chan struct{})}
-	n.replica = &replica{cfg: &n.cfg, disk: n.disk}
-	n.lead = &leaderState{clock: n.clock, life: n.life, replica: n.replica}
-	n.peers = &peerView{
-		cfg: &n.cfg, clock: n.clock, life: n.life, replica: n.replica, lead: n.lead,
-		onStatus:  func(s *peerStatus) { n.formats.learnLevel(s) },
-		isRemoved: func() bool { return n.members.removed.reason() != nil },
-	}
-	n.peers.credentials.Store(cfg.TLS)
-	n.formats = &formatVersions{
-		cfg: &n.cfg, log: n.log, replica: n.replica, peers: n.peers, lead: n.lead,
-		reads: ownVersions,
-	}
+	e := env.New(&n.cfg, n.halt)
+	n.env, n.awake, n.disk, n.life = e, e.Awake, e.Disk, e.Life
+	n.replica = &replica.Replica{Env: e}
+	n.lead = replica.NewLeaderState(e, n.replica)
+	n.peers = peerview.New(e, n.replica, n.lead,
+		func(s *peerview.Status) { n.formats.LearnLevel(s) }, func() bool { return n.members.IsRemoved() })
+	n.formats = formats.New(e, n.replica, n.lead, n.peers)
+
 	n.samples = clustertime.NewSamples(n.clock)
-	n.clocks = &voterClocks{cfg: &n.cfg, clock: n.clock, replica: n.replica, peers: n.peers, samples: n.samples}
+	n.clocks = peerview.NewClocks(n.peers, n.samples)
 	n.time = clustertime.NewKeeper(n.clock, n.log, n.samples, n.clocks)
-	n.lease = &readLease{
-		cfg: &n.cfg, clock: n.clock, awake: n.awake, replica: n.replica, peers: n.peers,
-		lead: n.lead, formats: n.formats, time: clustertime.NewFollower(cfg.Heartbeat),
-	}
-	n.failover = &failover{
-		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		formats: n.formats, hangups: make(chan struct{}, 1), silences: make(chan struct{}, 1),
-	}
-	n.detector = &detector{
-		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		lead: n.lead, lease: n.lease, failover: n.failover, backoff: silenceBackoff{base: cfg.SilenceTimeout},
-		pollNow: make(chan struct{}, 1),
-	}
-	n.proposer = &proposer{
-		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica,
-		lead: n.lead, formats: n.formats, time: n.time, lease: n.lease,
-		turn: make(chan struct{}, 1),
-	}
-	n.notices = &notices{
-		cfg: &n.cfg, clock: n.clock, life: n.life, replica: n.replica, peers: n.peers,
-		lease: n.lease, proposer: n.proposer, stopping: map[raft.ServerID]int64{},
-	}
-	n.transfers = &transfers{
-		cfg: &n.cfg, clock: n.clock, awake: n.awake, life: n.life, replica: n.replica,
-		peers: n.peers, lead: n.lead, lease: n.lease, proposer: n.proposer, notices: n.notices,
-	}
-	n.outage = &outage{cfg: &n.cfg, clock: n.clock, awake: n.awake, peers: n.peers, lead: n.lead, lease: n.lease, failover: n.failover, detector: n.detector}
-	n.trips = &roundTrips{cfg: &n.cfg, clock: n.clock, life: n.life, replica: n.replica, peers: n.peers, detector: n.detector}
-	n.reach = &reachability{
-		clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		lead: n.lead, transfers: n.transfers, trips: n.trips, detector: n.detector,
-	}
-	n.slow = &slowLeader{
-		cfg: &n.cfg, clock: n.clock, log: n.log, disk: n.disk, life: n.life, replica: n.replica,
-		peers: n.peers, lead: n.lead, transfers: n.transfers,
-	}
+	n.follower = clustertime.NewFollower(cfg.Heartbeat)
+	n.lease = lease.New(e, n.replica, n.lead, n.peers, n.formats, n.follower)
+
+	n.proposer = leadership.NewProposer(e, n.replica, n.lead, n.formats, n.lease, n.time)
+	n.notices = leadership.NewNotices(n.proposer, n.peers)
+	n.transfers = leadership.NewTransfers(n.proposer, n.notices)
+
+	n.failover = failover.NewElections(e, n.replica, n.peers, n.formats)
+	n.detector = failover.NewDetector(e, n.lead, n.lease, n.failover)
+	n.monitor = failover.NewMonitor(n.detector, n.transfers)
+
+	n.members = membership.New(e, n.replica, n.lead, n.peers, n.formats, n.lease, n.proposer, n.transfers, n.samples, membership.Hooks{
+		StartRaft: n.startRaft, StartFromBackup: n.startFromBackup,
+		OwnStatus: n.ownStatus, Leaderless: n.Leaderless, WasReady: n.wasReady.Load,
+	})
+	n.history = membership.NewHistory(n.members, n.current)
+
 	n.health = &health{
-		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
-		replica: n.replica, peers: n.peers, lead: n.lead, clocks: n.clocks, lease: n.lease,
+		Env: e, replica: n.replica, peers: n.peers, lead: n.lead, clocks: n.clocks, lease: n.lease,
 		proposer: n.proposer, transfers: n.transfers,
 	}
-	n.compactor = &compactor{
-		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, lease: n.lease,
-		health: n.health, mend: n.mend, pacing: pacing{off: cfg.NoPacing},
-	}
-	n.members = &membership{
-		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
-		replica: n.replica, peers: n.peers, lead: n.lead, formats: n.formats, lease: n.lease,
-		proposer: n.proposer, transfers: n.transfers, startRaft: n.startRaft, ownStatus: n.ownStatus, rejoinIfAway: n.rejoinIfAway,
-		changing: make(chan struct{}, 1), samples: n.samples,
-	}
-	n.history = &history{
-		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		isOwn: n.members.believed, hasLeader: n.current,
-	}
+	n.compactor = &compactor{Env: e, replica: n.replica, lease: n.lease, health: n.health, mend: n.mend, pacing: pacing{off: cfg.NoPacing}}
 	return n
 }
 
@@ -151,8 +116,8 @@ func newNode(cfg Config) *Node {
 // yet: FSM may be used, Start must follow. An error says what is wrong with the
 // configuration or which file, and what to do.
 func Open(cfg Config, h Handler) (*Node, error) {
-	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
+	cfg = env.WithDefaults(cfg)
+	if err := env.Validate(cfg); err != nil {
 		return nil, err
 	}
 	n := newNode(cfg)
@@ -172,7 +137,7 @@ func (n *Node) openStores() (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create data directory: %w", err)
 	}
-	if err := recovery.Discard(dir, formatJoining(intentOf(n.cfg.NonVoter))); err != nil {
+	if err := n.members.FinishDiscard(); err != nil {
 		return err
 	}
 	if _, _, err := logstore.CheckKind(dir, n.cfg.LogStore); err != nil {
@@ -184,29 +149,28 @@ func (n *Node) openStores() (err error) {
 	if err := datadir.CheckSuperseded(dir); err != nil {
 		return err
 	}
-	n.history.loadSource()
+	n.history.LoadSource()
 	if err := n.openLog(dir); err != nil {
 		return err
 	}
 	if err := n.openSnapshots(dir); err != nil {
 		return err
 	}
-	n.lease.holdVotes()
-	n.lease.acks.self = n.replica.serverID()
-	if err := n.members.joining.load(dir); err != nil {
+	n.lease.Open()
+	if err := n.members.Open(); err != nil {
 		return err
 	}
 	if err := n.checkContinuity(); err != nil {
 		return err
 	}
-	if err := n.replica.findLineage(); err != nil {
+	if err := n.replica.FindLineage(); err != nil {
 		return err
 	}
-	m, _ := n.replica.snapshots().Meta()
-	if err := n.replica.logs.CheckReadable(m.Index, n.formats.reads.entry); err != nil {
+	m, _ := n.replica.Snapshots().Meta()
+	if err := n.replica.Logs.CheckReadable(m.Index, n.formats.Reads.Entry); err != nil {
 		return err
 	}
-	return n.formats.hold()
+	return n.formats.Hold()
 }
 
 // SetHandler sets the handler of payloads from other nodes, before Start.
@@ -214,7 +178,7 @@ func (n *Node) SetHandler(h Handler) { n.handler = h }
 
 // FSM is the replicated state, from Open on. It is empty until Start has loaded
 // the snapshot.
-func (n *Node) FSM() *fsm.FSM { return n.replica.fsm }
+func (n *Node) FSM() *fsm.FSM { return n.replica.FSM }
 
 // Start opens the peer port and loads the state. It returns before a leader is
 // known; a cluster of one leads by then or a moment later. Before a node founds a
@@ -225,66 +189,63 @@ func (n *Node) Start() error {
 	}
 	n.started = true
 	var err error
-	n.peers.port, err = peer.Listen(peer.Config{
-		Listen: cmp.Or(n.cfg.PeerListen, n.cfg.self().Peer), Advertise: n.cfg.self().Peer, TLS: n.cfg.TLS,
-		RaftID: n.replica.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Distance: n.cfg.Distance, Clock: n.clock,
-		Identity: n.members.allegiance, Lookup: n.replica.lookup, Known: n.replica.known, Hello: n.noteHello, Logger: n.log,
-		HungUp: n.failover.hungUp,
+	n.peers.Port, err = peer.Listen(peer.Config{
+		Listen: cmp.Or(n.cfg.PeerListen, n.env.Self().Peer), Advertise: n.env.Self().Peer, TLS: n.cfg.TLS,
+		RaftID: n.replica.RaftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Distance: n.cfg.Distance, Clock: n.clock,
+		Identity: n.members.Allegiance, Lookup: n.replica.Lookup, Known: n.replica.Known, Hello: n.noteHello, Logger: n.log,
+		HungUp: n.failover.HungUp,
 		Handlers: map[uint8]peer.Handler{
 			peer.KindForward: n.answerForward,
-			peer.KindStatus:  answerStatus(n.ownStatus),
-			peer.KindReceipt: n.clocks.answer,
-			peer.KindChange:  n.members.answerChange,
-			peer.KindInvite:  n.members.answerInvite,
-			peer.KindFound:   n.members.answerFound,
-			peer.KindPing:    n.reach.answerPing,
-			peer.KindNotice:  n.notices.answer,
-			peer.KindRestart: n.answerRestart,
+			peer.KindStatus:  peerview.AnswerStatus(n.ownStatus),
+			peer.KindReceipt: n.clocks.Answer,
+			peer.KindChange:  n.members.AnswerChange,
+			peer.KindInvite:  n.members.AnswerInvite,
+			peer.KindFound:   n.members.AnswerFound,
+			peer.KindPing:    n.monitor.AnswerPing,
+			peer.KindNotice:  n.notices.Answer,
+			peer.KindRestart: n.members.AnswerRestart,
 		},
 	})
 	if err != nil {
 		return err
 	}
-	n.life.background.Go(func() { n.awake.Run(n.life.stopping) })
+	n.life.Go(func() { n.awake.Run(n.life.Stopping()) })
 	n.health.checkDisk()
-	if n.replica.empty() {
-		err = n.members.enterCluster()
+	if n.replica.Empty() {
+		err = n.members.EnterCluster()
 	} else {
 		if n.cfg.Join != nil {
-			n.log.Info("node already has cluster state; skipping join", "raft_id", n.replica.raftID)
+			n.log.Info("node already has cluster state; skipping join", "raft_id", n.replica.RaftID)
 		}
-		if err = n.history.checkAtStart(); err == nil {
+		if err = n.history.CheckAtStart(); err == nil {
 			err = n.startRaft(nil)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	n.life.background.Go(n.health.watch)
-	n.life.background.Go(n.maintain)
-	n.life.background.Go(n.watchService)
-	n.life.background.Go(n.proposeTicks)
-	n.life.background.Go(n.saveClockSamples)
-	n.life.background.Go(n.poll)
-	n.life.background.Go(n.history.watch)
-	n.life.background.Go(n.failover.watch)
+	n.life.Go(n.health.watch)
+	n.life.Go(n.maintain)
+	n.life.Go(n.monitor.Watch)
+	n.life.Go(n.proposeTicks)
+	n.life.Go(n.saveClockSamples)
+	n.life.Go(n.poll)
+	n.life.Go(n.history.Watch)
+	n.life.Go(n.failover.Watch)
 	if n.cfg.SilenceTimeout > 0 {
-		n.life.background.Go(n.detector.run)
-		n.life.background.Go(n.pingLeader)
+		n.life.Go(n.detector.Run)
+		n.life.Go(n.monitor.PingLeader)
 	}
 	if n.cfg.Discover != nil {
-		n.life.background.Go(n.peers.keepResolving)
+		n.life.Go(n.peers.KeepResolving)
 	}
-	n.life.background.Go(n.members.promoteCaughtUp)
-	n.life.background.Go(n.members.keepVoters)
-	n.life.background.Go(n.members.followMembership)
-	n.life.background.Go(n.members.registerAddress)
+	n.members.Start()
 	return nil
 }
 
 func (n *Node) noteHello(h peer.Hello) {
-	n.members.noteHello(h)
-	n.history.noteHello(h)
+	n.members.NoteHello(h)
+	n.history.NoteHello(h)
 }
 
 // answerForward handles peer.KindForward.
@@ -296,33 +257,27 @@ func (n *Node) answerForward(payload []byte, timeout time.Duration, reply func([
 	n.handler(payload, timeout, reply)
 }
 
-// fatal stops the use of the node: it cannot go on without risking what it
-// promised.
-func (n *Node) fatal(err error) {
-	n.life.haltOnce.Do(func() {
-		close(n.life.halted)
-		n.life.end()
-		n.lead.revoke(func() {})
-		err = n.mend(err)
-		n.log.Error("fatal error; stopping node", "error", err)
-		n.transfers.cedeAtTheEnd()
-		if n.peers.port != nil {
-			n.peers.port.Sever() // a disk that hangs may keep the process, and others would wait for its answers
-		}
-		n.cfg.Fatal(err)
-	})
+// halt takes the node out of service after a fatal error.
+func (n *Node) halt(err error) {
+	n.lead.Revoke(func() {})
+	err = n.mend(err)
+	n.log.Error("fatal error; stopping node", "error", err)
+	n.transfers.PassBeforeHalt()
+	if n.peers.Port != nil {
+		n.peers.Port.Sever() // a disk that hangs may keep the process, and others would wait for its answers
+	}
+	n.cfg.Fatal(err)
 }
 
 // Close stops the node. It is a plain stop: the node stays a member.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
-		close(n.life.stopping)
-		n.life.end()
-		if r := n.replica.raft.Load(); r != nil {
+		n.life.Stop()
+		if r := n.replica.Raft(); r != nil {
 			n.stopRaft(r)
 		}
-		if n.peers.port != nil {
-			n.closeErr = errors.Join(n.closeErr, n.peers.port.Close())
+		if n.peers.Port != nil {
+			n.closeErr = errors.Join(n.closeErr, n.peers.Port.Close())
 		}
 		rest := make(chan error, 1)
 		go func() { rest <- n.settle() }()
@@ -338,9 +293,9 @@ func (n *Node) Close() error {
 
 // settle ends what still runs, and closes the stores.
 func (n *Node) settle() error {
-	n.life.background.Wait()
+	n.life.Wait()
 	var err error
-	if s := n.replica.snapshots(); s != nil && n.disk.Failed() == nil && !n.life.isHalted() {
+	if s := n.replica.Snapshots(); s != nil && n.disk.Failed() == nil && !n.life.IsHalted() {
 		err = s.SaveLocal()
 	}
 	if errors.Is(err, snapshot.ErrClosed) { // by a start that found it damaged, whose advice must be the last line
@@ -352,11 +307,11 @@ func (n *Node) settle() error {
 // closeStores closes what is open.
 func (n *Node) closeStores() error {
 	var errs []error
-	if s := n.replica.snapshots(); s != nil {
+	if s := n.replica.Snapshots(); s != nil {
 		errs = append(errs, s.Close())
 	}
-	if n.replica.logs != nil {
-		errs = append(errs, n.replica.logs.Close())
+	if n.replica.Logs != nil {
+		errs = append(errs, n.replica.Logs.Close())
 	}
 	if n.lock != nil {
 		errs = append(errs, n.lock.Close())
@@ -378,3 +333,8 @@ func lockDir(dir string) (*os.File, error) {
 	}
 	return f, nil
 }
+
+// Handler answers payloads that Forward sent from another node. reply(nil) says
+// that this node does not lead and that the payload had no effect. The payload
+// is the handler's until it calls reply, once, on any goroutine.
+type Handler func(payload []byte, timeout time.Duration, reply func([]byte))

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/peer"
+	"limitd/cluster/internal/replica"
 	"limitd/fsm"
 	"limitd/internal/base/peertls"
 )
@@ -20,36 +21,36 @@ import (
 // cluster time, which it learns from an entry (internal/clustertime).
 //
 // Touch is called for each batch of calls, so it takes no lock and allocates nothing.
-func (n *Node) Touch() (now int64, ok bool) { return n.lease.touch() }
+func (n *Node) Touch() (now int64, ok bool) { return n.lease.Touch() }
 
 // Leading says that this node leads and may decide.
-func (n *Node) Leading() bool { return n.lead.leading() }
+func (n *Node) Leading() bool { return n.lead.Leading() }
 
 // Begin waits until no entry is in flight, takes the proposal lock, and returns the header of the
 // next entry. The caller then decides on the applied state, and releases the lock with Commit or
 // Abort. An error means that this node cannot decide now, and that the lock was not taken.
-func (n *Node) Begin() (fsm.Turn, error) { return n.proposer.begin() }
+func (n *Node) Begin() (fsm.Turn, error) { return n.proposer.Begin() }
 
 // Commit proposes the entry, waits until it is applied here or has failed, and releases the proposal
 // lock. It returns the entry's index if it was applied. Raft keeps entry, so the caller must not
 // change it afterwards.
-func (n *Node) Commit(entry []byte) (uint64, fsm.Outcome) { return n.proposer.commit(entry) }
+func (n *Node) Commit(entry []byte) (uint64, fsm.Outcome) { return n.proposer.Commit(entry) }
 
 // CommitAndContinue is Commit, except that the caller keeps the proposal lock, whatever the outcome.
 // next is the header of the following entry. It is zero if this entry was not applied or the
 // leadership has ended. A leadership transfer waits until the lock is released.
 func (n *Node) CommitAndContinue(entry []byte) (index uint64, o fsm.Outcome, next fsm.Turn) {
-	return n.proposer.commitAndContinue(entry)
+	return n.proposer.CommitAndContinue(entry)
 }
 
 // Abort releases the proposal lock without proposing anything.
-func (n *Node) Abort() { n.proposer.endTurn() }
+func (n *Node) Abort() { n.proposer.Abort() }
 
 // EntryVersion returns the entry version that all members are known to read, which
 // is the cluster's feature level. It is valid on every member. From
 // [fsm.VersionTxn] on it never decreases and costs one atomic load. A node that is
 // still waiting to become a member reports 1.
-func (n *Node) EntryVersion() uint8 { return n.formats.entryVersion() }
+func (n *Node) EntryVersion() uint8 { return n.formats.EntryVersion() }
 
 // DiskLow says that charges must be refused because the disk is nearly full: this
 // node's, or the disks of so many voters that a majority would be lost.
@@ -57,27 +58,6 @@ func (n *Node) DiskLow() bool { return n.health.refusesCharges() }
 
 // OwnDiskLow reports whether this node's own disk is below the floor.
 func (n *Node) OwnDiskLow() bool { return n.health.diskLow.Load() }
-
-// Change makes the change and returns when it is committed, on whatever node it is
-// asked for: the leader makes it. A change that is made already is no error. An
-// error says why nothing was changed, or that it is not known and how to see.
-//
-// Leaders change and transfers end, so a change is tried again until it is done or
-// refused, for about 10 s. A transfer is done when another node leads than at first.
-func (n *Node) Change(c Change) error { return n.members.change(c) }
-
-// Transfer hands the leadership to the node with this id, or to any voter that is
-// caught up if id is "". A node that does not lead asks the leader to.
-func (n *Node) Transfer(id string) error { return n.Change(Change{Op: ChangeTransfer, ID: id}) }
-
-// FoundingWait is what Start of this node takes longer, once in its life, because it
-// is about to found a cluster of one; 0: it founds none. Ask before Start.
-func (n *Node) FoundingWait() time.Duration {
-	if len(n.cfg.Members) > 1 || n.cfg.Join != nil || n.cfg.Discover != nil || n.members.joining.wants() != joinsNot || !n.replica.empty() {
-		return 0
-	}
-	return n.cfg.FoundingWait
-}
 
 // Forward sends payload to the leader's handler. The outcome is one of these:
 //
@@ -92,14 +72,14 @@ func (n *Node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outco
 // ForwardExcept is Forward that also returns the leader's Raft ID. To resend a payload,
 // pass that ID as except: the payload is refused until another node leads.
 func (n *Node) ForwardExcept(except string, payload []byte, timeout time.Duration) (reply []byte, leader string, o fsm.Outcome) {
-	id, addr := n.peers.remoteLeader()
+	id, addr := n.peers.RemoteLeader()
 	switch {
 	case id == "" || string(id) == except:
 		o = fsm.Refused
 	case except == "":
-		reply, o = n.peers.port.Call(addr, peer.KindForward, payload, timeout)
+		reply, o = n.peers.Port.Call(addr, peer.KindForward, payload, timeout)
 	default:
-		reply, o = n.peers.port.CallPromptly(addr, peer.KindForward, payload, timeout)
+		reply, o = n.peers.Port.CallPromptly(addr, peer.KindForward, payload, timeout)
 	}
 	return reply, string(id), o
 }
@@ -107,19 +87,19 @@ func (n *Node) ForwardExcept(except string, payload []byte, timeout time.Duratio
 // ConfirmLeader reports whether this node leads and no later leader had decided anything
 // when it was called, so that the applied state reflects every answered call. It waits at
 // most d for the followers' acknowledgements, and writes nothing.
-func (n *Node) ConfirmLeader(d time.Duration) bool { return n.lease.confirm(d) }
+func (n *Node) ConfirmLeader(d time.Duration) bool { return n.lease.Confirm(d) }
 
 // FailingOver reports whether an early election began within the last heartbeat timeout.
-func (n *Node) FailingOver() bool { return n.clock.Boot() < n.failover.dueUntil.Load() }
+func (n *Node) FailingOver() bool { return n.failover.InProgress() }
 
 // HandingOver reports whether a leader has announced a transfer within the last two election timeouts.
-func (n *Node) HandingOver() bool { return n.notices.within(&n.notices.handOverUntil) }
+func (n *Node) HandingOver() bool { return n.notices.HandingOver() }
 
 // CutOff reports whether this node is a non-voter that has lost its leader and its read lease,
 // other than by a transfer.
 func (n *Node) CutOff() bool {
-	_, leased := n.lease.touch()
-	return !leased && !n.peers.leaderKnown() && !n.HandingOver() && n.NonVoter() && !n.Starting()
+	_, leased := n.lease.Touch()
+	return !leased && !n.peers.LeaderKnown() && !n.HandingOver() && n.NonVoter() && !n.Starting()
 }
 
 // startingTime is how long a non-voter expects to hear from a leader after its start.
@@ -127,32 +107,38 @@ const startingTime = 10 * time.Second
 
 // Starting reports whether this node is a non-voter that has just started and not yet caught up.
 func (n *Node) Starting() bool {
-	return n.clock.Boot()-n.startedBoot < int64(startingTime) && n.lease.lag() < 0 && n.NonVoter()
+	return n.clock.Boot()-n.startedBoot < int64(startingTime) && n.lease.Lag() < 0 && n.NonVoter()
 }
 
 // NonVoter reports whether this node is a member without a vote, and not a spare.
 func (n *Node) NonVoter() bool {
-	self, member := findServer(n.replica.configuration().Servers, n.replica.raftID)
-	return member && self.Suffrage != raft.Voter && !n.members.inPool()
+	self, member := replica.FindServer(n.replica.Configuration().Servers, n.replica.RaftID)
+	return member && self.Suffrage != raft.Voter && !n.members.InPool()
 }
 
 // LosingQuorum reports whether a voter that the quorum needs has announced its stop, or the
 // voters are about to change. No call may be answered before its commit then, and the proposal lock
 // must not be kept.
-func (n *Node) LosingQuorum() bool {
-	return n.notices.within(&n.notices.quorumUntil) || n.proposer.waiting.Load()
-}
+func (n *Node) LosingQuorum() bool { return n.notices.LosingQuorum() }
 
 // AnnounceStop tells the leader that this node is about to close. If the quorum needs this node,
 // it waits, for about a heartbeat timeout at most, until the leader has committed what it has answered.
-func (n *Node) AnnounceStop() { n.notices.announceStop() }
+func (n *Node) AnnounceStop() { n.notices.AnnounceStop() }
 
 // AwaitLeader waits until a leader is known, here or elsewhere.
-func (n *Node) AwaitLeader(d time.Duration) bool { return n.peers.awaitLeader(d) }
+func (n *Node) AwaitLeader(d time.Duration) bool { return n.peers.AwaitLeader(d) }
 
 // SetTLS replaces the peer credentials, after Start has returned. Peers that are no longer
 // trusted are disconnected.
-func (n *Node) SetTLS(c *peertls.Credentials) {
-	n.peers.credentials.Store(c)
-	n.peers.port.SetCredentials(c)
-}
+func (n *Node) SetTLS(c *peertls.Credentials) { n.peers.SetCredentials(c) }
+
+// AwaitNonVoters tells the non-voters that this voter is about to stop. If the quorum needs it,
+// it waits until the leader has what they admitted, for two heartbeat timeouts at most.
+func (n *Node) AwaitNonVoters() { n.notices.AwaitNonVoters() }
+
+// OnLosingQuorum sets what a non-voter does before it lets a voter stop that the quorum needs.
+// [Node.LosingQuorum] is true by then. flush must return within the timeout.
+func (n *Node) OnLosingQuorum(flush func(timeout time.Duration)) { n.notices.OnLosingQuorum(flush) }
+
+// Leaderless returns for how long this node has had no leader that could decide its calls, or 0.
+func (n *Node) Leaderless() time.Duration { return n.monitor.Leaderless() }

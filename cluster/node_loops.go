@@ -1,18 +1,19 @@
 package cluster
 
 import (
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/failover"
+	"limitd/cluster/internal/formats"
+	"limitd/cluster/internal/peerview"
 )
 
 const (
-	checkEvery = time.Second
-
 	sweepSlots = 4096 // looked at in one step
 	sweepMore  = 1024 // dropped in one step: look on at once
 )
@@ -20,18 +21,18 @@ const (
 // maintain does the chores of a node until Close: snapshots when enough has
 // changed, sweeping, the free disk.
 func (n *Node) maintain() {
-	step, check := time.NewTicker(clock.StepEvery), time.NewTicker(checkEvery)
+	step, check := time.NewTicker(clock.StepEvery), time.NewTicker(env.CheckEvery)
 	defer step.Stop()
 	defer check.Stop()
 	var pace snapshotPace
 	pace.rest(snapshotRest / 2)
 	for {
 		select {
-		case <-n.life.stopping:
+		case <-n.life.Stopping():
 			return
 		case <-step.C:
-			for n.replica.fsm.Sweep(sweepSlots) >= sweepMore {
-				if n.life.isStopping() {
+			for n.replica.FSM.Sweep(sweepSlots) >= sweepMore {
+				if n.life.IsStopping() {
 					return
 				}
 			}
@@ -42,35 +43,10 @@ func (n *Node) maintain() {
 			if !n.wasReady.Load() {
 				n.Status() // notes the first readiness, even if nobody asks
 			}
-			if r := n.replica.raft.Load(); r != nil {
+			if r := n.replica.Raft(); r != nil {
 				n.compactor.setTrailing(r)
 			}
 		}
-	}
-}
-
-// watchService notices when calls have no leader, or a slow one. It never waits for the disk.
-func (n *Node) watchService() {
-	t := time.NewTicker(clock.StepEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-n.life.stopping:
-			return
-		case <-t.C:
-			n.outage.check()
-			n.slow.check()
-		}
-	}
-}
-
-// pingLeader pings as a follower, and expects pings as the leader. Its intervals are random, because
-// regular ones could always miss the pauses of a CPU quota.
-func (n *Node) pingLeader() {
-	every := n.trips.scaled(pingEvery)
-	for sleep(every/2+rand.N(every), n.life.stopping) {
-		n.trips.measure()
-		n.reach.expectPing()
 	}
 }
 
@@ -78,21 +54,14 @@ func (n *Node) pingLeader() {
 // succeed. A tick may wait for ever, for the turn or for its own entry; the look
 // must not.
 func (n *Node) proposeTicks() {
-	t := time.NewTicker(checkEvery)
-	defer t.Stop()
 	var w clock.Lasting[achieved]
 	one := make(chan struct{}, 1) // holds a token while a tick is under way
-	for {
-		select {
-		case <-n.life.stopping:
-			return
-		case <-t.C:
-		}
+	for range n.life.Ticks(env.CheckEvery) {
 		n.health.watchWrites(&w)
 		select {
 		case one <- struct{}{}:
-			n.life.background.Go(func() {
-				n.proposer.tick()
+			n.life.Go(func() {
+				n.proposer.Tick()
 				<-one
 			})
 		default:
@@ -103,27 +72,27 @@ func (n *Node) proposeTicks() {
 // poll asks the other nodes for their status every second, and at once when there
 // is a configuration without this node, or a leader that it has not asked yet.
 func (n *Node) poll() {
-	t := time.NewTicker(checkEvery)
+	t := time.NewTicker(env.CheckEvery)
 	defer t.Stop()
-	var told versions
+	var told formats.Versions
 	var reminders calendarReminders
 	for {
-		news := n.replica.configs.news.next()
-		if n.replica.configs.isListed(n.replica.serverID()) {
+		news := n.replica.Configs.News.Next()
+		if n.replica.Configs.IsListed(n.replica.ServerID()) {
 			news = nil
 		}
 		select {
-		case <-n.life.stopping:
+		case <-n.life.Stopping():
 			return
 		case <-news:
-		case <-n.detector.pollNow:
+		case <-n.detector.PollRequests():
 		case <-t.C:
 		}
-		if n.replica.raft.Load() == nil {
+		if n.replica.Raft() == nil {
 			continue // the bootstrap asks
 		}
 		n.pollOnce()
-		n.formats.tellVersions(&told)
+		n.formats.TellVersions(&told)
 		n.health.checkCalendar(&reminders)
 	}
 }
@@ -133,24 +102,24 @@ func (n *Node) pollOnce() {
 	var (
 		mu      sync.Mutex
 		asked   sync.WaitGroup
-		answers []bootAnswer
+		answers []peerview.Answer
 		failed  []string
 	)
-	for _, m := range n.peers.roster() {
-		if m.RaftID == n.replica.raftID || m.ID == n.cfg.ID && m.RaftID == "" || m.Peer == n.cfg.self().Peer && m.Role != "leader" {
+	for _, m := range n.peers.Roster() {
+		if m.RaftID == n.replica.RaftID || m.ID == n.cfg.ID && m.RaftID == "" || m.Peer == n.env.Self().Peer && m.Role != "leader" {
 			continue // itself, or who was there before: a node that joins has old members in its log
 		}
 		asked.Go(func() {
-			a := n.peers.askPeer(m)
+			a := n.peers.AskPeer(m)
 			if m.Role == "leader" {
-				n.outage.notePoll(a.status != nil)
+				n.monitor.NoteLeaderPoll(a.Status != nil)
 			}
-			if m.Role == "leader" || n.peers.unroutable.Load() == m.RaftID {
-				n.peers.noteLeaderRoute(m.RaftID, a)
+			if m.Role == "leader" || n.peers.IsUnroutable(m.RaftID) {
+				n.peers.NoteLeaderRoute(m.RaftID, a)
 			}
 			mu.Lock()
 			answers = append(answers, a)
-			if m.RaftID != "" && missed(m.RaftID, a) {
+			if m.RaftID != "" && failover.Missed(m.RaftID, a) {
 				failed = append(failed, m.RaftID)
 			}
 			mu.Unlock()
@@ -158,9 +127,9 @@ func (n *Node) pollOnce() {
 	}
 	asked.Wait()
 	n.health.judgeDisks()
-	n.reach.notePoll(failed)
-	n.members.judgeMembership(answers)
-	n.peers.findMoved(answers)
+	n.monitor.NotePoll(failed)
+	n.members.JudgeMembership(answers)
+	n.peers.FindMoved(answers)
 }
 
 // watchLeader announces what raft observes of other nodes' leaderships.
@@ -168,9 +137,9 @@ func (n *Node) watchLeader(seen <-chan raft.Observation) {
 	for {
 		select {
 		case <-seen:
-			n.outage.unanswered.Store(0)
-			n.lead.news.announce()
-		case <-n.life.stopping:
+			n.monitor.LeaderChanged()
+			n.lead.News.Announce()
+		case <-n.life.Stopping():
 			return
 		}
 	}
@@ -178,16 +147,9 @@ func (n *Node) watchLeader(seen <-chan raft.Observation) {
 
 // saveClockSamples keeps a recent clock sample on disk until the node stops.
 func (n *Node) saveClockSamples() {
-	t := time.NewTicker(checkEvery)
-	defer t.Stop()
 	failing := false
-	for {
-		select {
-		case <-n.life.stopping:
-			return
-		case <-t.C:
-		}
-		err := n.samples.Save(n.replica.snapshots())
+	for range n.life.Ticks(env.CheckEvery) {
+		err := n.samples.Save(n.replica.Snapshots())
 		if err != nil && !failing {
 			n.log.Warn("failed to save clock sample; retrying every second", "error", err)
 		}

@@ -13,6 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/membership"
+	"limitd/cluster/internal/recovery"
+	"limitd/cluster/internal/transport"
 )
 
 const (
@@ -26,35 +29,35 @@ const (
 // loses the configuration.
 func (n *Node) raftConfig(notify chan<- bool) *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID = n.replica.serverID()
+	c.LocalID = n.replica.ServerID()
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = n.cfg.Heartbeat, n.cfg.Election, n.cfg.Lease
 	c.CommitTimeout = commitTimeout
 	c.MaxAppendEntries = maxAppend
 	c.SnapshotInterval, c.SnapshotThreshold = n.cfg.SnapshotInterval, n.cfg.SnapshotThreshold
 	c.TrailingLogs = logstore.MaxTrailing
-	c.ShutdownOnRemove = false // a node that is removed stops in order (membership_removal.go)
+	c.ShutdownOnRemove = false // a node that is removed stops in order (internal/membership/removal.go)
 	c.NoLegacyTelemetry = true
 	c.NotifyCh = notify
 	c.Logger = raftLogger(n.log)
 	return c
 }
 
-// startRaft makes and starts raft over the stores; with a configuration it first
+// StartRaft makes and starts raft over the stores; with a configuration it first
 // writes that as the beginning of the log.
 func (n *Node) startRaft(first *raft.Configuration) error {
-	if n.life.isStopping() {
-		return errStopped
+	if n.life.IsStopping() {
+		return membership.ErrStopped
 	}
-	n.formats.adoptFirstLevel(first)
+	n.formats.AdoptFirstLevel(first)
 	notes := make(chan bool, 16)
 	cfg := n.raftConfig(notes)
-	n.replica.trans = newTransport(transportConfig{
-		clock: n.clock, heartbeat: n.cfg.Heartbeat, life: n.life,
-		lease: n.lease, replica: n.replica, formats: n.formats, holdLog: n.compactor.holdLog,
-		checkOrder: n.transfers.checkOrder, extend: n.extendRequest,
-	}, n.peers.port.StreamLayer(), cfg.Logger)
+	n.replica.Transport = transport.New(transport.Config{
+		Clock: n.clock, Heartbeat: n.cfg.Heartbeat, Life: n.life,
+		Lease: n.lease, Replica: n.replica, Formats: n.formats, HoldLog: n.compactor.holdLog,
+		CheckOrder: n.transfers.CheckOrder, Extend: n.extendRequest,
+	}, n.peers.Port.StreamLayer(), cfg.Logger)
 	if !n.cfg.SerialSync {
-		n.replica.logs.BeforeAppend = n.replica.sendEarly
+		n.replica.Logs.BeforeAppend = n.replica.SendEarly
 	}
 	var r *raft.Raft
 	err := n.guarded(func() (err error) {
@@ -63,23 +66,23 @@ func (n *Node) startRaft(first *raft.Configuration) error {
 				return err
 			}
 		}
-		r, err = raft.NewRaft(cfg, machine{n.replica.fsm, n.replica}, n.cache, n.replica.logs, n.replica.snapshots(), n.replica.trans)
+		r, err = raft.NewRaft(cfg, n.replica.Machine(), n.cache, n.replica.Logs, n.replica.Snapshots(), n.replica.Transport)
 		if err == nil {
 			return nil
 		}
 		if err = n.loadFailed(err); err == nil {
-			r, err = raft.NewRaft(cfg, machine{n.replica.fsm, n.replica}, n.cache, n.replica.logs, n.replica.snapshots(), n.replica.trans)
+			r, err = raft.NewRaft(cfg, n.replica.Machine(), n.cache, n.replica.Logs, n.replica.Snapshots(), n.replica.Transport)
 		}
 		return err
 	})
 	if err != nil {
-		n.replica.trans.Close()
+		n.replica.Transport.Close()
 		return n.mend(fmt.Errorf("start raft: %w", err))
 	}
-	n.replica.raft.Store(r)
-	if n.life.isStopping() { // Close may have found no raft to stop
+	n.replica.SetRaft(r)
+	if n.life.IsStopping() { // Close may have found no raft to stop
 		n.stopRaft(r)
-		return errStopped
+		return membership.ErrStopped
 	}
 	n.compactor.setTrailing(r)
 
@@ -88,12 +91,12 @@ func (n *Node) startRaft(first *raft.Configuration) error {
 		_, ok := o.Data.(raft.LeaderObservation)
 		return ok
 	}))
-	n.life.background.Go(func() { n.proposer.watchLeadership(notes) })
-	n.life.background.Go(func() { n.watchLeader(seen) })
-	n.life.background.Go(func() { n.health.probe(r) })
-	n.lead.news.announce()
-	if c := n.replica.configuration().Servers; len(c) == 1 && c[0].ID == n.replica.serverID() {
-		n.replica.trans.campaign() // there is nobody to wait for
+	n.life.Go(func() { n.proposer.WatchLeadership(notes) })
+	n.life.Go(func() { n.watchLeader(seen) })
+	n.life.Go(func() { n.health.probe(r) })
+	n.lead.News.Announce()
+	if c := n.replica.Configuration().Servers; len(c) == 1 && c[0].ID == n.replica.ServerID() {
+		n.replica.Transport.Campaign() // there is nobody to wait for
 	}
 	return nil
 }
@@ -121,8 +124,8 @@ func (n *Node) guarded(f func() error) error {
 // bootstrapLog writes the first entry. A node that was stopped in the middle of
 // it has a term and still an empty log.
 func (n *Node) bootstrapLog(cfg *raft.Config, c raft.Configuration) error {
-	err := raft.BootstrapCluster(cfg, n.cache, n.replica.logs, n.replica.snapshots(), n.replica.trans, c)
-	if errors.Is(err, raft.ErrCantBootstrap) && n.replica.empty() {
+	err := raft.BootstrapCluster(cfg, n.cache, n.replica.Logs, n.replica.Snapshots(), n.replica.Transport, c)
+	if errors.Is(err, raft.ErrCantBootstrap) && n.replica.Empty() {
 		err = n.cache.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)})
 	}
 	return err
@@ -143,7 +146,7 @@ func (n *Node) stopRaft(r *raft.Raft) {
 	case <-time.After(shutdownTime):
 		n.log.Warn("raft did not stop in time")
 	}
-	n.replica.trans.Close()
+	n.replica.Transport.Close()
 }
 
 // raftLogger gives raft's log to slog. Raft reports its daily business as Info and
@@ -205,4 +208,15 @@ func (s *raftSink) repeated(msg string) bool {
 	}
 	s.last[msg] = now
 	return false
+}
+
+// StartFromBackup makes the backup this node's snapshot. The other voters are empty, so only this
+// node can win the first election, and it then sends them the snapshot.
+func (n *Node) startFromBackup(backup io.Reader, first raft.Configuration) error {
+	n.formats.AdoptFirstLevel(&first)
+	if err := recovery.Install(backup, n.cfg.DataDir, n.replica.Snapshots(), first); err != nil {
+		return fmt.Errorf("install the backup: %w", err)
+	}
+	n.history.LoadSource()
+	return n.startRaft(nil)
 }

@@ -2,15 +2,11 @@ package cluster
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
 )
 
@@ -71,32 +67,31 @@ type Status struct {
 
 // Status says how the node stands.
 func (n *Node) Status() Status {
-	st := n.replica.fsm.State()
+	st := n.replica.FSM.State()
 	now, _ := n.Touch()
-	id, _ := n.peers.leader()
-	leader := n.peers.member(id)
+	id, _ := n.peers.Leader()
+	leader := n.peers.Member(id)
 	s := Status{
-		ID: n.cfg.ID, RaftID: n.replica.raftID,
+		ID: n.cfg.ID, RaftID: n.replica.RaftID,
 		LeaderID: leader.ID, LeaderRaftID: string(id), LeaderResp: leader.Resp,
-		Role:    n.members.role(),
+		Role:    n.members.Role(),
 		Applied: st.Applied, Last: st.Last,
 		Time: now, Offset: st.Offset, WallOffset: now - n.clock.Wall(),
-		Voters:   n.replica.voters(),
+		Voters:   n.replica.Voters(),
 		DiskFree: n.health.diskFree.Load(), DiskLow: n.DiskLow(),
-		Ready:          n.lease.inTouch() && (id == "" || n.peers.unroutable.Load() != string(id)),
-		PeerCertExpiry: n.peers.credentials.Load().Expiry(),
+		Ready:          n.lease.InTouch() && (id == "" || !n.peers.IsUnroutable(string(id))),
+		PeerCertExpiry: n.peers.Credentials().Expiry(),
 		BoundedClock:   n.time.IgnoredJumps(),
-		FastElections:  n.failover.campaigns.Load(),
-		Lag:            n.lease.lag(),
-		LogStore:       n.replica.logs.Kind,
+		Lag:            n.lease.Lag(),
+		LogStore:       n.replica.Logs.Kind,
 		WritesEntry:    n.EntryVersion(),
 	}
-	of := n.replica.lineage()
-	s.ClusterID, s.Generation = clusterIDText(of.Cluster), of.Generation
-	s.Source = n.history.sourceID()
-	s.WantsVote, s.Applicants = n.wantsVote(), n.members.applicants.ids(n.clock.Boot())
-	s.Conflicts = n.history.conflicts.text(n.clock.Boot())
-	if r := n.replica.raft.Load(); r != nil {
+	of := n.replica.Lineage()
+	s.ClusterID, s.Generation = peerview.ClusterIDText(of.Cluster), of.Generation
+	s.Source = n.history.SourceID()
+	s.WantsVote, s.Applicants = n.members.WantsVote(), n.members.Applicants()
+	s.Conflicts = n.history.Conflicts()
+	if r := n.replica.Raft(); r != nil {
 		s.Term, s.Commit = r.CurrentTerm(), r.CommitIndex()
 		if r.State() == raft.Leader {
 			s.Ready = n.Leading()
@@ -104,32 +99,32 @@ func (n *Node) Status() Status {
 	}
 	// A node that once ran without Config.Discover has founded a cluster of its own. If it passed as
 	// healthy, the platform would stop the real members in its favour. A recovered node is no such mistake.
-	s.Alone = n.cfg.Discover != nil && n.cfg.Voters > 1 && len(n.replica.configuration().Servers) == 1 && !n.wasReady.Load() && s.Generation <= 1
+	s.Alone = n.cfg.Discover != nil && n.cfg.Voters > 1 && len(n.replica.Configuration().Servers) == 1 && !n.wasReady.Load() && s.Generation <= 1
 	if s.Ready && !s.DiskLow && !s.Alone {
 		n.wasReady.Store(true)
 	}
 	s.WasReady = n.wasReady.Load()
-	if n.replica.raft.Load() == nil {
-		s.Waiting, _ = n.members.waitingFor.Load().(string)
+	if n.replica.Raft() == nil {
+		s.Waiting = n.members.Waiting()
 	}
-	s.KeepsVoters = n.replica.pool().Voters
-	config, _ := n.replica.newestConfiguration()
-	s.ConfigIndex, s.CriticalZone = config.index, n.members.criticalZone()
+	s.KeepsVoters = n.replica.Pool().Voters
+	config, _ := n.replica.NewestConfiguration()
+	s.ConfigIndex, s.CriticalZone = config.Index, n.members.CriticalZone()
 	if s.Role == "spare" {
 		s.WantsVote = s.Voters < s.KeepsVoters
 	}
-	s.SilenceElections, s.SilenceTimeout = n.failover.silenceCampaigns.Load(), n.detector.backoff.timeout()
-	s.LongestSilence = time.Duration(n.detector.longest.Load())
-	s.Leaderless, s.SlowTransfers = n.Leaderless(), n.slow.count.Load()
+	s.FastElections, s.SilenceElections = n.failover.Started()
+	s.SilenceTimeout, s.LongestSilence = n.detector.Timeout(), n.detector.LongestSilence()
+	s.Leaderless, s.SlowTransfers = n.Leaderless(), n.monitor.SlowTransfers()
 	s.Drift, s.DriftKnown = n.health.drift(st.Offset)
 	s.ZoneData, s.ZoneMismatches = n.cfg.ZoneData, len(n.health.otherZoneData())
-	s.Saves = n.replica.fsm.Saves()
-	s.Unsaved, _ = n.replica.fsm.Pending()
+	s.Saves = n.replica.FSM.Saves()
+	s.Unsaved, _ = n.replica.FSM.Pending()
 	if n.disk.Failed() == nil {
-		s.LogFirst, _ = n.replica.logs.FirstIndex()
-		s.LogLast, _ = n.replica.logs.LastIndex()
+		s.LogFirst, _ = n.replica.Logs.FirstIndex()
+		s.LogLast, _ = n.replica.Logs.LastIndex()
 	}
-	if m, ok := n.replica.snapshots().Meta(); ok {
+	if m, ok := n.replica.Snapshots().Meta(); ok {
 		s.SnapshotIndex = m.Index
 	}
 	s.LogWriteP99, s.LogWrites = n.disk.WriteLatency(0.99)
@@ -137,41 +132,29 @@ func (n *Node) Status() Status {
 }
 
 // current says that this node leads, or is in touch with its leader.
-func (n *Node) current() bool { return n.Leading() || n.lease.inTouch() }
+func (n *Node) current() bool { return n.Leading() || n.lease.InTouch() }
 
-// ownStatus is what this node tells its peers.
-func (n *Node) ownStatus() peerStatus {
-	s := peerStatus{
-		RaftID: n.replica.raftID, Empty: n.replica.empty(), Listed: nodeIDs(n.cfg.Members),
-		Resp: n.cfg.self().Resp, Applied: n.replica.fsm.Applied(), Time: n.replica.fsm.Time(), Version: n.cfg.Version,
-		ReadsEntry: n.formats.reads.entry, ReadsStream: n.formats.reads.stream, Level: n.formats.level(), ZoneData: n.cfg.ZoneData,
+// OwnStatus is what this node tells its peers.
+func (n *Node) ownStatus() peerview.Status {
+	s := peerview.Status{
+		RaftID: n.replica.RaftID, Empty: n.replica.Empty(),
+		Resp: n.env.Self().Resp, Applied: n.replica.FSM.Applied(), Time: n.replica.FSM.Time(), Version: n.cfg.Version,
+		ReadsEntry: n.formats.Reads.Entry, ReadsStream: n.formats.Reads.Stream, Level: n.formats.Level(), ZoneData: n.cfg.ZoneData,
 		DiskFree: n.health.diskFree.Load(), DiskLow: n.health.diskLow.Load(), Wall: n.clock.Wall(), Endpoints: n.cfg.Endpoints,
-		Peer: n.cfg.self().Peer, Zone: n.cfg.Zone, Voters: n.cfg.Voters, NonVoter: n.cfg.NonVoter, Stopping: n.life.retiring.Load(),
+		Peer: n.env.Self().Peer, Zone: n.cfg.Zone, Voters: n.cfg.Voters, NonVoter: n.cfg.NonVoter,
 	}
-	s.setLineage(n.replica.lineage())
+	s.SetLineage(n.replica.Lineage())
 	s.Leads = n.Leading()
-	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.report()
+	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.Report()
 	s.DetectsSilence, s.Started = n.cfg.SilenceTimeout > 0, n.startedAt
-	s.Undialable, s.Moved = n.reach.undialable(), n.replica.moves()
+	s.Moved = n.replica.Moves()
 	sync, _ := n.disk.SyncTime(n.clock.Boot())
 	s.SyncTime = max(sync, 1)
-	s.Slow, s.SlowLeader = n.slow.isSlow(), n.trips.slowLeader()
-	s.Current = s.Leads || n.lease.inTouch()
-	s.Source, s.Contested = n.history.sourceID(), n.history.contested.Load()
-	config, committed := n.replica.newestConfiguration()
-	s.setConfiguration(config, committed)
-	if s.Leads {
-		s.KeepsVoters = new(n.members.currentPool(config).Voters)
-	}
-	s.WantsVote = n.wantsVote()
-	n.describeStranded(&s)
-	s.Overdue = n.life.overdue.Load()
-	s.SawCluster = s.Empty && n.members.sawCluster()
+	n.monitor.Describe(&s)
+	s.Current = s.Leads || n.lease.InTouch()
+	s.Source, s.Contested = n.history.SourceID(), n.history.Contested()
+	n.members.Describe(&s)
 	return s
-}
-
-func (n *Node) wantsVote() bool {
-	return n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()
 }
 
 // Endpoint returns one of a member's [Config].Endpoints, or "" if it is not known.
@@ -179,134 +162,43 @@ func (n *Node) Endpoint(id, name string) string {
 	if id == n.cfg.ID {
 		return n.cfg.Endpoints[name]
 	}
-	p, _ := n.peers.polledPeer(id)
-	return p.status.Endpoints[name]
+	p, _ := n.peers.PolledPeer(id)
+	return p.Status.Endpoints[name]
 }
 
 // Hashes is the chain hash at the multiples of 256 that were applied last, and at
 // the newest applied index.
-func (n *Node) Hashes() []fsm.HashPoint { return n.replica.fsm.Hashes() }
-
-// SaveSnapshot writes the state as a verified stream into the directory backups of
-// the data directory and returns the file's path. The leader's has all that was answered before
-// the call; a follower's may lack what was agreed in the last heartbeat timeout. Without a leader it
-// is what this node knows.
-func (n *Node) SaveSnapshot() (string, error) { return n.saveSnapshot("") }
-
-// downloadName guards the name that OpenBackup uses. It is fixed, so the next download
-// replaces anything that a crash left behind.
-var downloadName sync.Mutex
-
-// OpenBackup is SaveSnapshot into a file that disappears when it is closed.
-func (n *Node) OpenBackup() (*os.File, error) {
-	downloadName.Lock()
-	defer downloadName.Unlock()
-	path, err := n.saveSnapshot(".download")
-	if err != nil {
-		return nil, err
-	}
-	defer os.Remove(path)
-	return os.Open(path)
-}
-
-func (n *Node) saveSnapshot(name string) (string, error) {
-	r := n.replica.raft.Load()
-	if r == nil {
-		return "", errors.New("save snapshot: this node is not in a cluster yet")
-	}
-	if !n.awaitCurrent(saveWait * n.cfg.Heartbeat) {
-		if n.peers.leaderKnown() {
-			return "", errors.New("save snapshot: this node is not caught up: retry shortly, or use another node")
-		}
-		n.log.Warn("saving a snapshot without a leader; it may lack recent writes")
-	}
-	if err := n.compactor.takeSnapshot(r); err != nil {
-		return "", fmt.Errorf("save snapshot: %w", err)
-	}
-	dir, err := filepath.Abs(filepath.Join(n.cfg.DataDir, backupsDir))
-	if err != nil {
-		return "", fmt.Errorf("save snapshot: %w", err)
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", fmt.Errorf("save snapshot: %w", err)
-	}
-	m, _ := n.replica.snapshots().Meta()
-	if m.Index == 0 {
-		return "", errors.New("save snapshot: this node has applied nothing yet, so there is nothing to save. If it has restarted without a quorum, keep it: its log may have the data, which `limitd cluster recover` uses")
-	}
-	at := time.Unix(0, n.clock.Wall()).UTC().Format("20060102T150405Z")
-	path := filepath.Join(dir, cmp.Or(name, fmt.Sprintf("limitd-%s-%d.snapshot", at, m.Index)))
-	if _, err := n.replica.snapshots().SaveTo(path); err != nil {
-		return "", err
-	}
-	return path, nil
-}
-
-// saveWait is for how many heartbeat timeouts a backup waits for a state that is current: a
-// node that was just started applies its log first.
-const saveWait = 5
-
-// awaitCurrent waits until this node's state is current enough to deny from.
-func (n *Node) awaitCurrent(d time.Duration) bool {
-	ctx, cancel := n.awake.Timeout(d)
-	defer cancel()
-	t := time.NewTicker(n.awake.Every)
-	defer t.Stop()
-	for {
-		if n.lease.inTouch() && (!n.Leading() || n.ConfirmLeader(n.cfg.Heartbeat)) {
-			return true
-		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return false
-		case <-n.life.stopping:
-			return false
-		}
-	}
-}
-
-// NodeInfo is one row of RL.CLUSTER NODES.
-type NodeInfo struct {
-	ID, RaftID, Resp, Peer string // RaftID: "" of a listed node that is no member
-	Role                   string // leader, voter, spare, nonvoter; none: listed, and no member
-	ContactMS              int64  // since this node last heard from it; 0 for itself, -1 unknown
-	Applied                uint64
-	Version                string
-	DiskLow                bool // its own disk
-	DataLost               bool // an empty node with its name answers at its peer address
-	Zone                   string
-}
+func (n *Node) Hashes() []fsm.HashPoint { return n.replica.FSM.Hashes() }
 
 // Nodes lists the nodes of the cluster as this one sees them.
 func (n *Node) Nodes() []NodeInfo {
-	rows := n.peers.roster()
-	leader, _ := n.peers.leader()
+	rows := n.peers.Roster()
+	leader, _ := n.peers.Leader()
 	boot := n.clock.Boot()
 	for i := range rows {
 		r := &rows[i]
 		if r.RaftID != "" {
-			r.Resp = n.peers.member(raft.ServerID(r.RaftID)).Resp
-			r.Zone = n.peers.zone(raft.ServerID(r.RaftID))
+			r.Resp = n.peers.Member(raft.ServerID(r.RaftID)).Resp
+			r.Zone = n.peers.Zone(raft.ServerID(r.RaftID))
 		}
 		if r.ID == n.cfg.ID {
-			r.ContactMS, r.Applied, r.Version = 0, n.replica.fsm.Applied(), n.cfg.Version
+			r.ContactMS, r.Applied, r.Version = 0, n.replica.FSM.Applied(), n.cfg.Version
 			r.DiskLow = n.OwnDiskLow()
 			continue
 		}
 		heard := int64(0)
-		if p, ok := n.peers.polledPeer(r.ID); ok && (r.RaftID == "" || r.RaftID == p.status.RaftID) {
-			heard, r.Applied, r.Version = p.heard, p.status.Applied, p.status.Version
-			r.Resp, r.DiskLow = cmp.Or(r.Resp, p.status.Resp), p.status.DiskLow
+		if p, ok := n.peers.PolledPeer(r.ID); ok && (r.RaftID == "" || r.RaftID == p.Status.RaftID) {
+			heard, r.Applied, r.Version = p.Heard, p.Status.Applied, p.Status.Version
+			r.Resp, r.DiskLow = cmp.Or(r.Resp, p.Status.Resp), p.Status.DiskLow
 		}
-		_, r.DataLost = n.peers.wiped.Load(r.RaftID)
-		if l := n.replica.raft.Load(); l != nil {
-			if ack, ok := n.lease.acks.peer(raft.ServerID(r.RaftID), l.CurrentTerm()); ok {
-				heard = max(heard, ack.heard)
+		r.DataLost = n.peers.IsWiped(r.RaftID)
+		if l := n.replica.Raft(); l != nil {
+			if ack, ok := n.lease.LastAck(raft.ServerID(r.RaftID), l.CurrentTerm()); ok {
+				heard = max(heard, ack.Heard)
 			}
 		}
 		if r.RaftID != "" && raft.ServerID(r.RaftID) == leader {
-			heard = max(heard, n.lease.arrivals.heard.Load())
+			heard = max(heard, n.lease.LastHeard())
 		}
 		if heard != 0 {
 			r.ContactMS = time.Duration(max(boot-heard, 0)).Milliseconds()
@@ -314,3 +206,7 @@ func (n *Node) Nodes() []NodeInfo {
 	}
 	return rows
 }
+
+// LogWriteTimes returns the distribution of synced writes since the start: upTo[i] of them
+// took at most 2^i µs, and all of them together took sum.
+func (n *Node) LogWriteTimes() (upTo []uint64, sum time.Duration) { return n.disk.WriteTimes() }

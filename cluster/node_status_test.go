@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"limitd/cluster/internal/formats"
 	"limitd/snapshot"
 )
 
@@ -50,7 +51,7 @@ func (c *testCluster) tellOtherwise() (wrong []string) {
 			if of == l {
 				role = "leader"
 			}
-			if m := of.cfg.self(); r.ID != m.ID || r.Resp != m.Resp || r.Peer != m.Peer || r.RaftID != of.replica.raftID || r.Role != role ||
+			if m := of.self(); r.ID != m.ID || r.Resp != m.Resp || r.Peer != m.Peer || r.RaftID != of.replica.RaftID || r.Role != role ||
 				r.ContactMS < 0 || r.Version != "test" || r.Applied == 0 {
 				wrong = append(wrong, fmt.Sprintf("%s says of %s (%s): %+v", n.cfg.ID, m.ID, role, r))
 			}
@@ -60,7 +61,7 @@ func (c *testCluster) tellOtherwise() (wrong []string) {
 		if n == l {
 			role = "leader"
 		}
-		if s.Role != role || s.LeaderID != l.cfg.ID || s.LeaderRaftID != l.replica.raftID || s.LeaderResp != l.cfg.self().Resp ||
+		if s.Role != role || s.LeaderID != l.cfg.ID || s.LeaderRaftID != l.replica.RaftID || s.LeaderResp != l.self().Resp ||
 			s.Voters != 3 || !s.Ready || len(s.ClusterID) != 32 || s.Generation != 1 || s.DiskFree == 0 || s.LogWrites == 0 {
 			wrong = append(wrong, fmt.Sprintf("%s, a %s: %+v", n.cfg.ID, role, s))
 		}
@@ -100,7 +101,7 @@ func TestSavedSnapshotsOfEqualStatesAreEqual(t *testing.T) {
 		}
 		c.converge()
 		eventually(t, "all to know what all read", func() bool { // one version has one way to write a state
-			return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n.formats.writes() != ownVersions })
+			return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n.formats.Writes() != formats.Own })
 		})
 		eventually(t, "all to save the state of one entry", func() bool { // a tick may come between
 			var first []byte
@@ -171,7 +172,7 @@ func TestABackupRightAfterAStartIsWhole(t *testing.T) {
 		for _, other := range c.others(n) {
 			other.Close()
 		}
-		eventually(t, "no leader to be known", func() bool { return !n.peers.leaderKnown() })
+		eventually(t, "no leader to be known", func() bool { return !n.peers.LeaderKnown() })
 		saved("alone")
 	})
 }
@@ -190,7 +191,7 @@ func TestDisksBelowTheirFloor(t *testing.T) {
 				return l == last || l.Transfer("n3") == nil && last.Leading()
 			})
 			for _, n := range c.nodes[:2] {
-				eventually(t, "the leader to hear from "+n.cfg.ID, func() bool { _, ok := last.peers.polledPeer(n.cfg.ID); return ok })
+				eventually(t, "the leader to hear from "+n.cfg.ID, func() bool { _, ok := last.peers.PolledPeer(n.cfg.ID); return ok })
 			}
 			last.health.judgeDisks()
 			if got, want := last.DiskLow(), low >= 2; got != want {

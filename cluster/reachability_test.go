@@ -5,45 +5,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"limitd/cluster/internal/env"
 	"limitd/fsm"
 )
-
-func TestWhenAnUndialableLeaderHandsOver(t *testing.T) {
-	for name, tc := range map[string]struct {
-		voters  int
-		reports dialReports // a leads
-		want    string
-	}{
-		"healthy":                   {3, dialReports{"a": nil, "b": nil, "c": nil}, ""},
-		"one broken link":           {3, dialReports{"a": nil, "b": {"a"}, "c": nil}, ""},
-		"one that dials nobody":     {3, dialReports{"a": nil, "b": {"a", "c"}, "c": nil}, ""},
-		"one broken link, one down": {3, dialReports{"a": {"c"}, "b": {"a", "c"}}, ""},
-		"one broken link, two down": {5, dialReports{"a": nil, "b": {"a"}, "c": nil}, ""},
-		"undialable":                {3, dialReports{"a": nil, "b": {"a"}, "c": {"a"}}, "b"},
-		"no successor would win":    {3, dialReports{"a": nil, "b": {"a", "c"}, "c": {"a"}}, ""},
-		"a quorum dials it":         {5, dialReports{"a": nil, "b": {"a"}, "c": {"a"}, "d": nil, "e": nil}, ""},
-		"two undialable":            {5, dialReports{"a": {"b"}, "b": {"a"}, "c": {"a", "b"}, "d": {"a", "b"}, "e": {"a", "b"}}, "c"},
-		"the best connected":        {5, dialReports{"a": nil, "b": {"a"}, "c": {"a"}, "d": nil}, "d"},
-		"the best is not caught up": {5, dialReports{"a": nil, "b": {"a"}, "c": {"a"}, "d": {"a"}, "e": nil}, "b"},
-	} {
-		var all []raft.Server
-		for _, id := range "abcde"[:tc.voters] {
-			all = append(all, raft.Server{ID: raft.ServerID(id)})
-		}
-		ready := func(s raft.Server) bool { return s.ID != "e" }
-		if got := tc.reports.betterLeader("a", all, ready); got != tc.want {
-			t.Errorf("%s: hands over to %q, want %q", name, got, tc.want)
-		}
-	}
-}
 
 // refuseDials makes new connections from a node to another fail. The opposite direction works.
 func (f *firewall) refuseDials(from, to *testNode, andClose bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	pair := [2]string{from.cfg.self().Peer, to.cfg.self().Peer}
+	pair := [2]string{from.self().Peer, to.self().Peer}
 	f.rejected[pair] = true
 	for _, c := range f.conns[pair] {
 		if andClose {
@@ -62,21 +32,20 @@ func TestLeaderThatCannotBeDialledHandsOver(t *testing.T) {
 		eventually(t, "the leader to hear of one broken link", func() bool {
 			a.pollOnce()
 			old.pollOnce()
-			p, _ := old.peers.polledPeer(a.cfg.ID)
-			return slices.Contains(p.status.Undialable, old.replica.raftID)
+			p, _ := old.peers.PolledPeer(a.cfg.ID)
+			return slices.Contains(p.Status.Undialable, old.replica.RaftID)
 		})
-		if to := old.reach.betterLeader(); to != "" {
-			t.Fatalf("it hands over to %s because of one link", to)
+		time.Sleep(3 * env.CheckEvery)
+		if old.Status().Term != term {
+			t.Fatal("it has handed over because of one link")
 		}
 
 		c.refuseDials(b, old, true)
 		next := c.leader(old)
 		put(t, next, "after")
-		for _, tn := range c.nodes {
-			tn.pollOnce()
-		}
-		if to := next.reach.betterLeader(); to != "" || next.Status().Term != term+1 {
-			t.Errorf("in term %d after %d, the successor would hand over to %q", next.Status().Term, term, to)
+		time.Sleep(5 * env.CheckEvery)
+		if now := next.Status().Term; now != term+1 {
+			t.Errorf("the successor has handed over too: term %d after %d", now, term)
 		}
 	})
 }
@@ -87,12 +56,12 @@ func TestFailedForwardingIsReportedUntilItWorks(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c, l := startPatientCluster(t, 3)
 		f := c.others(l)[0]
-		reported := func() bool { return slices.Contains(f.ownStatus().Undialable, l.replica.raftID) }
-		f.peers.port.SetCredentials(nil) // retires the connections
+		reported := func() bool { return slices.Contains(f.ownStatus().Undialable, l.replica.RaftID) }
+		f.peers.Port.SetCredentials(nil) // retires the connections
 		c.refuseDials(f, l, false)
 		eventually(t, "a report", func() bool {
 			_, o := f.Forward([]byte("x"), time.Second)
-			f.reach.failed.Store(nil)
+			f.monitor.NotePoll(nil)
 			return o == fsm.Refused && reported()
 		})
 		c.firewall.mu.Lock()

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/tls"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,8 +10,7 @@ import (
 	"time"
 
 	"limitd/cluster/internal/datadir"
-	"limitd/cluster/internal/peer"
-	"limitd/internal/base/peertls"
+	"limitd/cluster/internal/membership"
 )
 
 // owners holds the requests of the nodes that can restart.
@@ -36,22 +33,11 @@ func (o owners) obey(t *testing.T, tn *testNode) {
 	eventually(t, tn.cfg.ID+" to ask for its restart", func() bool { return len(o[tn]) > 0 })
 	tn.Close()
 	if r := <-o[tn]; r.Recover {
-		if _, err := Recover(tn.cfg.DataDir, tn.cfg.self()); err != nil {
+		if _, err := Recover(tn.cfg.DataDir, tn.self()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	tn.cluster.start(tn)
-}
-
-func TestRecoveryReportsALeaderBeforeARecentStart(t *testing.T) {
-	var started, following peerStatus
-	started.RaftID, following.RaftID = "n1-00000001", "n2-00000002"
-	started.ClusterID, following.ClusterID = "c", "c"
-	started.Stranded = new(time.Second)
-	following.Current = true
-	if _, err := planRecovery([]*peerStatus{&started, &following}, nil); err == nil || !strings.Contains(err.Error(), "n2 has a leader") {
-		t.Fatalf("got %v, want the node that has a leader", err)
-	}
 }
 
 func TestRunningSurvivorsRecoverFromTheNewestLog(t *testing.T) {
@@ -75,8 +61,8 @@ func TestRunningSurvivorsRecoverFromTheNewestLog(t *testing.T) {
 		f.nodes[2].Close()
 		f.start(behind)
 		waiting := f.launch()
-		waiting.members.joining.into.Store(new(spare.replica.lineage())) // as if the last leader had still invited it
-		time.Sleep(recoverAfter - 5*time.Second)
+		spare.invite(waiting, true, "") // as if the last leader had still invited it
+		time.Sleep(membership.RecoverAfter - 5*time.Second)
 		refuses(waiting, "try again in", "n2", "n3")
 		time.Sleep(10 * time.Second)
 		refuses(waiting, "n3 is missing too", "n2")
@@ -117,7 +103,7 @@ func TestRecoveryBesideVotersThatRunWithEmptyDisks(t *testing.T) {
 		for _, tn := range c.nodes[1:] {
 			tn.Close()
 		}
-		time.Sleep(recoverAfter + 5*time.Second)
+		time.Sleep(membership.RecoverAfter + 5*time.Second)
 		for _, tn := range c.nodes[1:] {
 			tn.cfg.DataDir = t.TempDir()
 			c.start(tn)
@@ -129,74 +115,6 @@ func TestRecoveryBesideVotersThatRunWithEmptyDisks(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestRecoveryPlans(t *testing.T) {
-	for name, tc := range map[string]struct {
-		change func(a, b *peerStatus)
-		want   string
-	}{
-		"equal logs":         {func(_, _ *peerStatus) {}, "survivor a"},
-		"a longer log":       {func(_, b *peerStatus) { b.LastIndex++ }, "survivor b"},
-		"a later term":       {func(a, b *peerStatus) { a.LastIndex++; b.LastTerm++ }, "survivor b"},
-		"a regional node":    {func(a, _ *peerStatus) { a.NonVoter = true }, "survivor b"},
-		"an older release":   {func(_, b *peerStatus) { b.Stranded = nil }, "only while it is stopped"},
-		"a stopping node":    {func(a, _ *peerStatus) { a.Stopping = true }, "a is stopping"},
-		"a second recovery":  {func(_, b *peerStatus) { b.Generation++ }, "different histories"},
-		"a running majority": {func(a, _ *peerStatus) { a.Servers = a.Servers[:3] }, "no recovery is needed"},
-		"a full disk":        {func(a, _ *peerStatus) { a.DiskLow = true }, "no disk space"},
-		"no data":            {func(a, b *peerStatus) { a.Empty, b.Empty = true, true }, "restore a backup"},
-	} {
-		a := peerStatus{RaftID: "a-00000001", ClusterID: "c", Stranded: new(time.Minute)}
-		for _, id := range "abcde" {
-			a.Servers = append(a.Servers, peerServer{RaftID: string(id) + "-00000001", Voter: true})
-		}
-		b := a
-		b.RaftID = "b-00000001"
-		tc.change(&a, &b)
-		plan, err := planRecovery([]*peerStatus{&b, &a}, nil)
-		got := "survivor " + plan.Survivor
-		if err != nil {
-			got = err.Error()
-		}
-		if !strings.Contains(got, tc.want) {
-			t.Errorf("%s: %s", name, got)
-		}
-	}
-}
-
-// The nodes that the survivor cannot reach may have given their votes to a spare, or to a node that it has never heard of.
-func TestRecoveryNeedsEverySilentNodeNamed(t *testing.T) {
-	survivor := &peerStatus{RaftID: "a-00000001", ClusterID: "c", Stranded: new(time.Minute)}
-	for _, id := range []string{"a", "b", "c", "spare"} {
-		survivor.Servers = append(survivor.Servers, peerServer{RaftID: id + "-00000001", Peer: id + ":1", Voter: id != "spare"})
-	}
-	nodes := []*peerStatus{survivor, {RaftID: "b-00000002", Peer: "b:1", Empty: true}}
-	failures := map[string]error{"c:1": peer.ErrNoAnswer, "spare:1": peer.ErrNoAnswer, "new:1": peer.ErrNoTLS}
-	plan, err := planRecovery(nodes, failures)
-	if err != nil || !slices.Equal(plan.Emptied, []string{"b"}) || !slices.Equal(plan.LostVoters, []string{"b", "c"}) {
-		t.Fatalf("%+v, %v", plan, err)
-	}
-	for named, ok := range map[string]bool{"b c spare": false, "b c new:1": false, "b c spare new:1": true, "b c spare new gone:1": true} {
-		if err := plan.checkLost(strings.Fields(named)); (err == nil) != ok {
-			t.Errorf("%s: %v", named, err)
-		}
-	}
-	for _, refusal := range []error{peertls.ErrUntrusted, peer.ErrNoTLS} {
-		failures["c:1"] = refusal
-		if _, err := planRecovery(nodes, failures); err == nil {
-			t.Errorf("a voter counts as lost after %q", refusal)
-		}
-	}
-}
-
-func TestATLSAlertShowsThatANodeRuns(t *testing.T) {
-	here, there := net.Pipe()
-	defer here.Close()
-	go tls.Server(there, &tls.Config{}).Handshake() // it has no certificate, and so sends an alert
-	if err := tls.Client(here, &tls.Config{ServerName: "n2"}).Handshake(); !refusedByNode(err) {
-		t.Errorf("%v counts as silence", err)
-	}
 }
 
 func TestSpareJoinsAgainOnlyIfItWasAwayAtItsRemoval(t *testing.T) {
@@ -214,7 +132,7 @@ func TestSpareJoinsAgainOnlyIfItWasAwayAtItsRemoval(t *testing.T) {
 			spare.awaitRole("spare")
 		}
 		f.change(f.leader(), remove)
-		eventually(t, "its end", func() bool { return spare.members.removed.reason() != nil })
+		eventually(t, "its end", func() bool { return spare.members.IsRemoved() })
 	})
 }
 

@@ -14,13 +14,15 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/env"
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/peer"
+	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
 
-func (tn *testNode) member() Member { return tn.cfg.self() }
+func (tn *testNode) member() Member { return tn.self() }
 
 // dirContents reads all files of a data directory but the locks.
 func dirContents(t testing.TB, dir string) map[string]string {
@@ -51,7 +53,7 @@ func threeStopped(t *testing.T, change ...func(*Config)) *testCluster {
 	}
 	n3 := c.nodes[2]
 	eventually(t, "n3 to have the keys", func() bool { return has(n3, "key19") })
-	if err := n3.compactor.takeSnapshot(n3.replica.raft.Load()); err != nil {
+	if err := n3.compactor.takeSnapshot(n3.replica.Raft()); err != nil {
 		t.Fatal(err)
 	}
 	put(t, l, "later")
@@ -79,7 +81,7 @@ func TestRecoveredNodeGoesOnAloneWithAllThatItHad(t *testing.T) {
 		want := n3.FSM().State()
 		old := dirContents(t, n3.cfg.DataDir)
 		r := recovered(t, n3)
-		if r.ID != "n3" || r.RaftID != n3.replica.raftID || r.NewRaftID == r.RaftID || datadir.NodeID(r.NewRaftID) != "n3" ||
+		if r.ID != "n3" || r.RaftID != n3.replica.RaftID || r.NewRaftID == r.RaftID || datadir.NodeID(r.NewRaftID) != "n3" ||
 			r.Survey.Generation != 1 || r.Generation != 2 || r.Last < want.Last || r.Time < want.T || r.Records != 21 || len(r.Voters) != 3 {
 			t.Errorf("it says %+v of a node with %+v", r, want)
 		}
@@ -97,8 +99,8 @@ func TestRecoveredNodeGoesOnAloneWithAllThatItHad(t *testing.T) {
 		}
 		put(t, n3, "new")
 		st := n3.FSM().State()
-		if st.Generation != 2 || st.ClusterID != want.ClusterID || n3.replica.raftID != r.NewRaftID || st.T < r.Time {
-			t.Errorf("%s goes on with %+v", n3.replica.raftID, st)
+		if st.Generation != 2 || st.ClusterID != want.ClusterID || n3.replica.RaftID != r.NewRaftID || st.T < r.Time {
+			t.Errorf("%s goes on with %+v", n3.replica.RaftID, st)
 		}
 		n3.Close()
 		c.start(n3) // its log continues the new snapshot
@@ -121,7 +123,7 @@ func TestUncertainEntriesAreCountedAndKept(t *testing.T) {
 		if _, o := tryPut(l, "perhaps"); o == fsm.Applied {
 			t.Fatal("a batch took effect without a majority")
 		}
-		end, err := l.replica.logs.LastIndex()
+		end, err := l.replica.Logs.LastIndex()
 		if err != nil || end <= sure {
 			t.Fatalf("the log ends at %d, the last batch is %d (%v)", end, sure, err)
 		}
@@ -163,8 +165,8 @@ func TestInspectionChangesNothing(t *testing.T) {
 			t.Error("files have changed")
 		}
 		c.start(c.nodes[2]) // and the node is what it was
-		if c.nodes[2].replica.raftID != s.RaftID {
-			t.Errorf("%s was %s", c.nodes[2].replica.raftID, s.RaftID)
+		if c.nodes[2].replica.RaftID != s.RaftID {
+			t.Errorf("%s was %s", c.nodes[2].replica.RaftID, s.RaftID)
 		}
 	})
 }
@@ -302,16 +304,16 @@ func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 		}
 		var ref *peer.Refusal
 		eventually(t, "n3 to refuse the old leader, and to say why", func() bool {
-			_, err := askAnyone(old.peers.port, n3.member().Peer, checkEvery)
+			_, err := peerview.AskAnyone(old.peers.Port, n3.member().Peer, env.CheckEvery)
 			return errors.As(err, &ref) && ref.Code == peer.RefusedGeneration
 		})
-		for _, w := range []string{"generation 1", "generation 2", "recovered without " + old.replica.raftID, "Keep both"} {
+		for _, w := range []string{"generation 1", "generation 2", "recovered without " + old.replica.RaftID, "Keep both"} {
 			if !strings.Contains(ref.Error(), w) {
 				t.Errorf("the refusal does not say %q: %v", w, ref)
 			}
 		}
 		eventually(t, "the old nodes to be refused by n3", func() bool {
-			_, err := askAnyone(n3.peers.port, old.member().Peer, checkEvery)
+			_, err := peerview.AskAnyone(n3.peers.Port, old.member().Peer, env.CheckEvery)
 			return errors.As(err, &ref) && ref.Code == peer.RefusedGeneration
 		})
 		// What they agree on meanwhile stays with them, though raft tries all the time.
@@ -319,8 +321,8 @@ func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 			put(t, n3, fmt.Sprint("new", i))
 			tryPut(old, fmt.Sprint("old", i))
 		}
-		first, _ := n3.replica.logs.FirstIndex()
-		last, _ := n3.replica.logs.LastIndex()
+		first, _ := n3.replica.Logs.FirstIndex()
+		last, _ := n3.replica.Logs.LastIndex()
 		for i := first; i <= last; i++ {
 			l := entryAt(t, n3, i)
 			if bytes.Contains(l, []byte("old")) {
@@ -370,7 +372,7 @@ func TestReceiptOfAnotherBootIsNotUsedAfterARecovery(t *testing.T) {
 func entryAt(t testing.TB, n *testNode, i uint64) []byte {
 	t.Helper()
 	var l raft.Log
-	if err := n.replica.logs.GetLog(i, &l); err != nil {
+	if err := n.replica.Logs.GetLog(i, &l); err != nil {
 		t.Fatal(err)
 	}
 	return l.Data
@@ -407,7 +409,7 @@ func TestTwoRecoveriesOfOneClusterDoNotTakeEachOtherForTheirOwn(t *testing.T) {
 		for i, tn := range both {
 			eventually(t, tn.cfg.ID+" to lead alone", tn.Leading)
 			put(t, tn, "its own")
-			_, err := askAnyone(tn.peers.port, both[1-i].member().Peer, checkEvery)
+			_, err := peerview.AskAnyone(tn.peers.Port, both[1-i].member().Peer, env.CheckEvery)
 			if err != nil {
 				t.Errorf("it does not hear the other: %v", err)
 			}

@@ -71,7 +71,7 @@ func opens(t *testing.T, tn *testNode) (string, error) {
 		return "", err
 	}
 	defer n.Close()
-	return n.replica.raftID, nil
+	return n.replica.RaftID, nil
 }
 
 // Where the old files are still what the node starts with.
@@ -87,7 +87,7 @@ func TestACrashOfARecoveryLeavesTheOldNodeOrOneThatIsFinished(t *testing.T) {
 	var sound map[string]string
 	virtual(t, func(t *testing.T) {
 		_, stopped := oneStopped(t, true)
-		oldID, sound = stopped.replica.raftID, dirContents(t, stopped.cfg.DataDir)
+		oldID, sound = stopped.replica.RaftID, dirContents(t, stopped.cfg.DataDir)
 	})
 	for _, point := range append(beforeReplacement, amidReplacement...) {
 		runSerially(t, point, func(t *testing.T) {
@@ -122,8 +122,8 @@ func TestACrashOfARecoveryLeavesTheOldNodeOrOneThatIsFinished(t *testing.T) {
 			wantReplaced(t, n, r.Backup, nil)
 			c.start(n)
 			c.leader()
-			if !has(n, "key3") || !has(n, "later") || n.FSM().State().Generation != 2 || n.replica.raftID != r.NewRaftID || r.RaftID != oldID {
-				t.Errorf("%s goes on with %+v after %+v", n.replica.raftID, n.FSM().State(), r)
+			if !has(n, "key3") || !has(n, "later") || n.FSM().State().Generation != 2 || n.replica.RaftID != r.NewRaftID || r.RaftID != oldID {
+				t.Errorf("%s goes on with %+v after %+v", n.replica.RaftID, n.FSM().State(), r)
 			}
 			n.Close()
 		})

@@ -22,7 +22,7 @@ func TestNodeThatLagsBehindVotesForAMemberThatIsNewToIt(t *testing.T) {
 
 		fresh := c.newcomer("n4")
 		c.start(fresh)
-		eventually(t, "n4 to have a vote", func() bool { return fresh.replica.voters() == 4 && fresh.members.role() == "follower" })
+		eventually(t, "n4 to have a vote", func() bool { return fresh.replica.Voters() == 4 && fresh.members.Role() == "follower" })
 		c.change(leader, Change{Op: ChangeRemove, ID: second.cfg.ID})
 		put(t, leader, "after")
 		eventually(t, "n4 to have all", func() bool { return has(fresh, "after") })
@@ -43,14 +43,14 @@ func TestNodeWithoutAVoteIsNotToldToLead(t *testing.T) {
 		l := c.leader()
 		n4 := c.newcomer("n4", func(cfg *Config) { cfg.NonVoter = true })
 		c.start(n4)
-		eventually(t, "n4 to follow", func() bool { return n4.replica.raft.Load() != nil && n4.members.role() == "nonvoter" })
-		term := l.replica.raft.Load().CurrentTerm()
-		req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.replica.raftID), Addr: []byte(l.Node.cfg.self().Peer)}}
-		err := l.replica.trans.TimeoutNow(n4.replica.serverID(), raft.ServerAddress(n4.Node.cfg.self().Peer), req, &raft.TimeoutNowResponse{})
+		eventually(t, "n4 to follow", func() bool { return n4.replica.Raft() != nil && n4.members.Role() == "nonvoter" })
+		term := l.replica.Raft().CurrentTerm()
+		req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.replica.RaftID), Addr: []byte(l.env.Self().Peer)}}
+		err := l.replica.Transport.TimeoutNow(n4.replica.ServerID(), raft.ServerAddress(n4.env.Self().Peer), req, &raft.TimeoutNowResponse{})
 		if err == nil || !strings.Contains(err.Error(), "not a voter") {
 			t.Errorf("it takes the order: %v", err)
 		}
-		if r := n4.replica.raft.Load(); r.State() != raft.Follower {
+		if r := n4.replica.Raft(); r.State() != raft.Follower {
 			t.Errorf("it is a %s in term %d, the term was %d", r.State(), r.CurrentTerm(), term)
 		}
 	})

@@ -61,8 +61,8 @@ func TestRestoredNodeIsANewClusterWithTheSavedState(t *testing.T) {
 			t.Error("it does not hold what was saved")
 		}
 		st := n.FSM().State()
-		if st.ClusterID == was.ClusterID || st.Generation != 1 || n.replica.raftID != s.RaftID || datadir.NodeID(n.replica.raftID) != "x1" || s.Records != 2 {
-			t.Errorf("it goes on as %s with %+v and told %+v", n.replica.raftID, st, s)
+		if st.ClusterID == was.ClusterID || st.Generation != 1 || n.replica.RaftID != s.RaftID || datadir.NodeID(n.replica.RaftID) != "x1" || s.Records != 2 {
+			t.Errorf("it goes on as %s with %+v and told %+v", n.replica.RaftID, st, s)
 		}
 		if gone := time.Duration(st.T - s.Time); gone < 59*time.Minute || gone > 61*time.Minute {
 			t.Errorf("cluster time moved by %s, the wall clock by an hour", gone)
@@ -77,9 +77,9 @@ func TestRestoredNodeIsANewClusterWithTheSavedState(t *testing.T) {
 		// The two are strangers from now on.
 		for _, way := range [][2]*testNode{{from, n}, {n, from}} {
 			var ref *peer.Refusal
-			_, err := way[0].peers.port.StreamLayer().Dial(raft.ServerAddress(way[1].member().Peer), time.Second)
+			_, err := way[0].peers.Port.StreamLayer().Dial(raft.ServerAddress(way[1].member().Peer), time.Second)
 			if !errors.As(err, &ref) || ref.Code != peer.RefusedCluster {
-				t.Errorf("%s meets %s: %v", way[0].replica.raftID, way[1].replica.raftID, err)
+				t.Errorf("%s meets %s: %v", way[0].replica.RaftID, way[1].replica.RaftID, err)
 			}
 		}
 	})

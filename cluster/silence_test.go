@@ -8,12 +8,15 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/failover"
+	"limitd/cluster/internal/lease"
 	"limitd/fsm"
 )
 
 const (
 	testSilence = 1200 * time.Millisecond
-	testCheck   = testSilence / silenceChecks
+	testCheck   = testSilence / failover.SilenceChecks
 )
 
 // watchedCluster is three nodes on a stopped clock. The test makes the followers' checks.
@@ -22,12 +25,12 @@ type watchedCluster struct {
 	old       *testNode // the first leader
 	term      uint64
 	followers []*testNode
-	detectors map[*testNode]*detector
+	detectors map[*testNode]*failover.Detector
 }
 
 func startWatchedCluster(t *testing.T, change ...func(*Config)) *watchedCluster {
 	idle := func(c *Config) { c.SilenceTimeout = 24 * time.Hour } // the nodes' own detectors make no check
-	c := &watchedCluster{detectors: map[*testNode]*detector{}}
+	c := &watchedCluster{detectors: map[*testNode]*failover.Detector{}}
 	c.patientCluster, c.old = startPatientCluster(t, 3, append([]func(*Config){idle}, change...)...)
 	t.Cleanup(c.deliver)
 	c.term, c.followers = c.old.Status().Term, c.others(c.old)
@@ -35,13 +38,12 @@ func startWatchedCluster(t *testing.T, change ...func(*Config)) *watchedCluster 
 	for _, tn := range c.followers {
 		eventually(t, "the leader's status", func() bool {
 			tn.pollOnce()
-			_, ok := tn.peers.polledMember(c.old.replica.serverID())
+			_, ok := tn.peers.PolledMember(c.old.replica.ServerID())
 			return ok
 		})
-		c.detectors[tn] = &detector{
-			cfg: &Config{Heartbeat: tn.cfg.Heartbeat, SilenceTimeout: testSilence}, clock: &c.clock, log: tn.log, life: tn.life,
-			replica: tn.replica, peers: tn.peers, lease: tn.lease, failover: tn.failover, backoff: silenceBackoff{base: testSilence},
-		}
+		e := *tn.env
+		e.Cfg = &Config{Heartbeat: tn.cfg.Heartbeat, SilenceTimeout: testSilence}
+		c.detectors[tn] = failover.NewDetector(&e, tn.lead, tn.lease, tn.failover)
 	}
 	c.step(0)
 	return c
@@ -50,12 +52,10 @@ func startWatchedCluster(t *testing.T, change ...func(*Config)) *watchedCluster 
 // step moves the clock and makes one check on each follower. It waits for the pings that can arrive.
 func (c *watchedCluster) step(d time.Duration) {
 	now := c.clock.stopped.Add(int64(d))
-	for tn, d := range c.detectors {
-		d.check(now)
-		if l := d.leader; l != nil && c.dropping(tn.cfg.self().Peer, l.addr) == nil {
-			eventually(c.t, "a ping", func() bool { return !l.pinging.Load() })
-		}
+	for _, d := range c.detectors {
+		d.Check(now)
 	}
+	time.Sleep(5 * time.Millisecond)
 }
 
 func (c *watchedCluster) run(d time.Duration) {
@@ -76,12 +76,12 @@ func (c *watchedCluster) runUntil(what string, ok func() bool) (took time.Durati
 	return took
 }
 
-func (c *watchedCluster) suspects(tn *testNode) bool { return tn.failover.silentTerm.Load() != 0 }
+func (c *watchedCluster) suspects(tn *testNode) bool { return tn.failover.LeaderSilent() }
 
 func (c *watchedCluster) wantCalm(when string) {
 	c.t.Helper()
 	for _, tn := range c.followers {
-		if c.suspects(tn) || tn.Status().Term != c.term || c.detectors[tn].backoff.timeout() != testSilence {
+		if c.suspects(tn) || tn.Status().Term != c.term || c.detectors[tn].Timeout() != testSilence {
 			c.t.Fatalf("%s has raised an alarm %s", tn.cfg.ID, when)
 		}
 	}
@@ -95,7 +95,7 @@ func (c *watchedCluster) awaitElection() (next *testNode) {
 			c.step(testCheck)
 		}
 		for _, next = range c.followers {
-			if next.replica.raft.Load().State() == raft.Leader {
+			if next.replica.Raft().State() == raft.Leader {
 				return true
 			}
 		}
@@ -109,8 +109,8 @@ func TestSilentLeaderIsReplacedAndItsCallsEnd(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := startWatchedCluster(t)
 		outcomes := make(chan fsm.Outcome, 2)
-		c.followers[0].Forward(nil, testPatience)                // is connected
-		c.followers[1].peers.port.Abandon(c.old.cfg.self().Peer) // has to dial, which will hang
+		c.followers[0].Forward(nil, testPatience)            // is connected
+		c.followers[1].peers.Port.Abandon(c.old.self().Peer) // has to dial, which will hang
 		c.drop(c.old, c.followers...)
 		sending := make(chan struct{})
 		sent := sync.OnceFunc(func() { close(sending) })
@@ -131,7 +131,7 @@ func TestSilentLeaderIsReplacedAndItsCallsEnd(t *testing.T) {
 		c.wantCalm("before the timeout")
 
 		next := c.awaitElection()
-		time.Sleep(2 * exclusiveWait) // gives a defect time to show
+		time.Sleep(2 * lease.ExclusiveWait) // gives a defect time to show
 		if next.Leading() {
 			t.Error("the successor did not wait for the exclusive lease")
 		}
@@ -163,15 +163,14 @@ func TestSilentLeaderThatReturnsCausesBackoffUnlessItRestarted(t *testing.T) {
 			for tn, d := range c.detectors {
 				eventually(t, "the status of the process that runs now", func() bool {
 					tn.pollOnce()
-					p, _ := tn.peers.polledMember(c.old.replica.serverID())
-					return p.status.Started == c.old.startedAt
+					p, _ := tn.peers.PolledMember(c.old.replica.ServerID())
+					return p.Status.Started == c.old.startedAt
 				})
-				eventually(t, "news of the old leader", func() bool {
+				for range 2 { // only a poll that is later than the suspicion counts
 					tn.pollOnce()
 					c.step(time.Millisecond)
-					return d.suspect == nil
-				})
-				if got := d.backoff.timeout(); got != want {
+				}
+				if got := d.Timeout(); got != want {
 					t.Errorf("restart %v: the timeout is %v, want %v", restart, got, want)
 				}
 			}
@@ -183,13 +182,13 @@ func TestRestartedFollowerWatchesItsLeaderAtOnce(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c, leader := startPatientCluster(t, 3, func(c *Config) { c.SilenceTimeout = 300 * time.Millisecond })
-		id, restarted := leader.replica.serverID(), c.others(leader)[0]
+		id, restarted := leader.replica.ServerID(), c.others(leader)[0]
 		restarted.Close()
 		c.start(restarted)
 		eventually(t, "its leader", func() bool { return restarted.AwaitLeader(0) })
 		began := time.Now()
-		eventually(t, "the detector", func() bool { return restarted.detector.enabled(id) })
-		if took := time.Since(began); took > checkEvery/4 {
+		eventually(t, "the detector", func() bool { return restarted.detector.Enabled(id) })
+		if took := time.Since(began); took > env.CheckEvery/4 {
 			t.Errorf("it could not detect silence for %v", took)
 		}
 	})
@@ -202,10 +201,10 @@ func TestLeaderThatStaysAwayCausesNoBackoff(t *testing.T) {
 		alone := c.followers[0]
 		c.drop(c.old, alone)
 		c.runUntil("a suspicion", func() bool { return c.suspects(alone) })
-		c.run(4*testSilence + 2*checkEvery)
+		c.run(4*testSilence + 2*env.CheckEvery)
 		c.deliver()
 		c.runUntil("the end of the suspicion", func() bool { return !c.suspects(alone) })
-		if got := c.detectors[alone].backoff.timeout(); got != testSilence {
+		if got := c.detectors[alone].Timeout(); got != testSilence {
 			t.Errorf("the timeout is %v", got)
 		}
 	})
@@ -223,12 +222,12 @@ func TestSilenceOnOneFlappingLinkBacksOffAndCausesNoElection(t *testing.T) {
 				t.Errorf("suspected after %v, with a timeout of %v", took, timeout)
 			}
 			eventually(t, "calls to be held back", func() bool { return !alone.AwaitLeader(0) })
-			time.Sleep(2 * stragglerWait) // gives a defect time to show
+			time.Sleep(2 * failover.StragglerWait) // gives a defect time to show
 			c.deliver()
 			c.runUntil("the end of the suspicion", func() bool { return !c.suspects(alone) })
 			eventually(t, "calls to be forwarded", func() bool { return alone.AwaitLeader(0) })
-			if d := c.detectors[alone]; d.backoff.timeout() != 2*timeout || d.longest.Load() < int64(timeout) {
-				t.Fatalf("after a false alarm at %v: timeout %v, longest silence %d", timeout, d.backoff.timeout(), d.longest.Load())
+			if d := c.detectors[alone]; d.Timeout() != 2*timeout || d.LongestSilence() < timeout {
+				t.Fatalf("after a false alarm at %v: timeout %v, longest silence %d", timeout, d.Timeout(), d.LongestSilence())
 			}
 		}
 		if alone.Status().Term != c.term || c.suspects(c.followers[1]) {
@@ -269,8 +268,8 @@ func TestSlowDisksAreNotSilence(t *testing.T) {
 		slow.Store(true)
 		go tryPut(c.old, "slow")
 		eventually(t, "the leader's write", func() bool { return waiting.Load() > 0 })
-		mute := func(raft.ServerID) error { return errStalled } // as after a heartbeat timeout
-		c.old.replica.trans.cut.Store(&mute)
+		mute := func(raft.ServerID) error { return errCut } // as after a heartbeat timeout
+		c.old.replica.Transport.Cut.Store(&mute)
 		c.run(5 * testSilence)
 		c.wantCalm("for a slow disk")
 	})
@@ -315,14 +314,10 @@ func TestTransferIsNotSilence(t *testing.T) {
 			outcome <- o
 		}()
 		reply := <-answer
-		next.replica.trans.campaign()
+		next.replica.Transport.Campaign()
 		eventually(t, "the new term", func() bool { return other.Status().LeaderID == next.cfg.ID })
 		c.step(testCheck)
-		former := c.detectors[other].former
-		eventually(t, "the former leader's answer", func() bool {
-			c.step(time.Microsecond)
-			return former == nil || former.answered.Load() > former.replaced
-		})
+		c.step(time.Microsecond) // the former leader answers a ping
 		c.run(2 * testSilence)
 		reply([]byte("late"))
 		if o := <-outcome; o != fsm.Applied {
@@ -338,9 +333,9 @@ func TestFormerLeaderWatchesItsSuccessor(t *testing.T) {
 		const timeout = 300 * time.Millisecond
 		c, former := startPatientCluster(t, 3, func(c *Config) { c.SilenceTimeout = timeout })
 		t.Cleanup(c.deliver)
-		time.Sleep(3 * checkEvery)
+		time.Sleep(3 * env.CheckEvery)
 		next := c.others(former)[0]
-		next.replica.trans.campaign()
+		next.replica.Transport.Campaign()
 		eventually(t, "the successor", next.Leading)
 		term := next.Status().Term
 		c.drop(next, c.others(next)...)

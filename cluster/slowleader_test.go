@@ -26,7 +26,7 @@ func startSickCluster(t *testing.T) *sickCluster {
 	c.testCluster = startTestCluster(t, 3, func(cfg *Config) {
 		cfg.Heartbeat, cfg.Election, cfg.Lease = time.Second, time.Second, time.Second
 		cfg.SilenceTimeout, cfg.NoFastFailover, cfg.DiskStall = 300*time.Millisecond, false, time.Minute
-		cfg.Network = firewalled{&c.firewall, cfg.self().Peer}
+		cfg.Network = firewalled{&c.firewall, advice(*cfg).self().Peer}
 		cfg.Busy = c.busy.Load
 		delay := new(atomic.Int64)
 		c.syncs[cfg.ID] = delay
@@ -57,7 +57,7 @@ func (c *sickCluster) setSyncs(d time.Duration, nodes ...*testNode) {
 func (c *sickCluster) delayCallsTo(nodes ...*testNode) {
 	c.beforeWrite.Store(new(func(to string, _ []byte) {
 		for _, tn := range nodes {
-			if to == tn.cfg.self().Peer {
+			if to == tn.self().Peer {
 				time.Sleep(60 * time.Millisecond)
 			}
 		}
@@ -175,7 +175,7 @@ func (c *sickCluster) dropCallsTo(tn *testNode, others ...*testNode) {
 	defer c.firewall.mu.Unlock()
 	c.dropped = map[[2]string]chan struct{}{}
 	for _, o := range others {
-		c.dropped[[2]string{o.cfg.self().Peer, tn.cfg.self().Peer}] = make(chan struct{})
+		c.dropped[[2]string{o.self().Peer, tn.self().Peer}] = make(chan struct{})
 	}
 }
 
@@ -192,21 +192,5 @@ func TestLeaderWhosePortDropsPacketsHandsOverAndItsCallsEnd(t *testing.T) {
 		c.within(1500*time.Millisecond, "a transfer", func() bool { return c.replaced() && ended.Load() })
 		c.load(10 * time.Second)
 		c.wantElections(1)
-	})
-}
-
-func TestNewLeaderDoesNotHurryBeforeItsFirstPing(t *testing.T) {
-	t.Parallel()
-	virtual(t, func(t *testing.T) {
-		c := startSickCluster(t)
-		re := reachability{lead: c.others(c.old)[0].lead, detector: &detector{pollNow: make(chan struct{}, 1)}}
-		re.expectPing()
-		re.lead = c.old.lead
-		for range 3 * lostPings {
-			re.expectPing()
-		}
-		if len(re.detector.pollNow) > 0 {
-			t.Error("it would confirm outdated reports by polls in quick succession")
-		}
 	})
 }

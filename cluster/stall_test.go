@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
@@ -19,8 +21,8 @@ func (c *testCluster) startBreakable(tn *testNode) *brokenBolt {
 		c.t.Fatal(err)
 	}
 	tn.Node = n
-	b := &brokenBolt{Backend: n.replica.logs.Backend}
-	n.replica.logs.Backend = b
+	b := &brokenBolt{Backend: n.replica.Logs.Backend}
+	n.replica.Logs.Backend = b
 	if err := n.Start(); err != nil {
 		c.t.Fatal(err)
 	}
@@ -69,7 +71,7 @@ func TestOthersElectWhenTheLeadersDiskHangs(t *testing.T) {
 			t.Errorf("who looks at raft's loop sees %v", err)
 		}
 		eventually(t, "the node to stop", func() bool { return l.fatalReason() != nil })
-		if err := l.fatalReason().Error(); !strings.Contains(err, "raft.disk_stall") || !strings.Contains(err, l.replica.logs.Path) {
+		if err := l.fatalReason().Error(); !strings.Contains(err, "raft.disk_stall") || !strings.Contains(err, l.replica.Logs.Path) {
 			t.Errorf("the reason names neither key nor file: %s", err)
 		}
 		if o := <-outcome; o != fsm.Unknown {
@@ -154,7 +156,7 @@ func TestUnreadableEntryStopsEveryNode(t *testing.T) {
 				}
 				if n.Leading() && time.Since(asked) > 2*testHeartbeat { // a leader may be deposed before it is committed
 					l, asked = n, time.Now()
-					l.replica.raft.Load().Apply([]byte("no entry of limitd"), time.Second)
+					l.replica.Raft().Apply([]byte("no entry of limitd"), time.Second)
 				}
 			}
 			return false
@@ -199,15 +201,17 @@ func TestMainLoopThatDoesNotAnswerIsFound(t *testing.T) {
 		done := make(chan bool)
 		go func() { done <- n.health.awaitProbe(make(chan struct{})) }()
 		installing := time.Now()
-		n.replica.trans.installs.Add(1)
+		ended := make(chan raft.RPCResponse)
+		install := n.replica.Transport.WatchInstall(raft.RPC{Reader: strings.NewReader(""), RespChan: ended})
 		for time.Since(installing) < 1500*time.Millisecond { // a snapshot that moves is no stuck loop
-			n.replica.trans.moved()
+			n.replica.Transport.Moved()
 			time.Sleep(10 * time.Millisecond)
 		}
 		if err := n.fatalReason(); err != nil {
 			t.Fatalf("while a snapshot was being installed: %v", err)
 		}
-		n.replica.trans.installs.Add(-1)
+		install.RespChan <- raft.RPCResponse{}
+		<-ended
 		n.runFor(3 * time.Second)
 		if <-done {
 			t.Error("no answer was taken for one")

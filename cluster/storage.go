@@ -21,6 +21,13 @@ var LogStores = logstore.Kinds
 // ErrNoNode reports a directory that holds no node.
 var ErrNoNode = recovery.ErrNoNode
 
+// ErrVersion is why a node stops, or does not start, that holds or was sent what a
+// newer limitd wrote. Nothing is damaged.
+var ErrVersion = datadir.ErrVersion
+
+// ErrSuperseded reports a node whose cluster was recovered or restored without it.
+var ErrSuperseded = datadir.ErrSuperseded
+
 type (
 	// WriteHook runs a write to the log. It may delay or fail the write to simulate a disk.
 	WriteHook = logstore.WriteHook

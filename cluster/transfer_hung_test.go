@@ -10,6 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/lease"
+	"limitd/cluster/internal/peerview"
+	"limitd/cluster/internal/replica"
 	"limitd/fsm"
 )
 
@@ -27,7 +30,7 @@ func (c *patientCluster) hang(tn *testNode, from func(request []byte) bool) (hun
 	var begun atomic.Bool
 	over := c.t.Context().Done()
 	hold := func(to string, b []byte) {
-		if to == tn.cfg.self().Peer && (begun.Load() || from(b)) {
+		if to == tn.self().Peer && (begun.Load() || from(b)) {
 			begun.Store(true)
 			<-over
 		}
@@ -58,7 +61,7 @@ func TestTransferToAHungVoterPausesNothing(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c, l := startPatientCluster(t, 3, noWatchdog)
 		to := c.others(l)[0]
-		eventually(t, "a successor", func() bool { _, err := l.transfers.successor(to.cfg.ID); return err == nil })
+		eventually(t, "a successor", func() bool { _, err := l.transfers.Successor(to.cfg.ID); return err == nil })
 		c.hang(to, anyRequest)
 		done := make(chan error, 1)
 		go func() { done <- l.Transfer(to.cfg.ID) }()
@@ -66,7 +69,7 @@ func TestTransferToAHungVoterPausesNothing(t *testing.T) {
 		if err := expire(t, l, done); err == nil || !strings.Contains(err.Error(), to.cfg.ID+" does not answer") {
 			t.Errorf("transfer: %v", err)
 		}
-		if l.transfers.rest() > 0 {
+		if l.transfers.Rest() > 0 {
 			t.Error("writes were paused for it")
 		}
 		wantLeading(t, l)
@@ -79,14 +82,14 @@ func TestWritesResumeWhenTheSuccessorHangsDuringATransfer(t *testing.T) {
 		runVirtual(t, moment, func(t *testing.T) {
 			c, l := startPatientCluster(t, 3, noWatchdog)
 			to := c.others(l)[0]
-			eventually(t, "a successor", func() bool { _, err := l.transfers.successor(to.cfg.ID); return err == nil })
+			eventually(t, "a successor", func() bool { _, err := l.transfers.Successor(to.cfg.ID); return err == nil })
 			turn, err := l.Begin()
 			if err != nil {
 				t.Fatal(err)
 			}
 			done := make(chan error, 1)
-			go func() { done <- l.transfers.handOver(to.cfg.ID) }()
-			eventually(t, "writes to pause", l.lead.transferring.Load)
+			go func() { done <- l.transfers.HandOver(to.cfg.ID) }()
+			eventually(t, "writes to pause", l.lead.Transferring)
 			from := timeoutNow
 			if moment == "catching up" {
 				from = anyRequest
@@ -119,22 +122,21 @@ func TestLeadershipGoesToAVoterThatRuns(t *testing.T) {
 				}
 			}
 			eventually(c.t, "a transfer", func() bool {
-				l.peers.notePolled(peerStatus{RaftID: hung.replica.raftID, DiskFree: 1 << 60})
+				l.peers.NotePolled(peerview.Status{RaftID: hung.replica.RaftID, DiskFree: 1 << 60})
 				l.health.diskLow.Store(true)
 				l.health.leadElsewhere()
-				return !l.replica.leads()
+				return !l.replica.Leads()
 			})
 		},
 		"stalled or failed write": func(c *patientCluster, l, _ *testNode) {
-			since := c.clock.Boot()
-			eventually(c.t, "replies", func() bool { _, err := l.transfers.successorSince("", since); return err == nil })
-			l.transfers.cedeAtTheEnd()
+			time.Sleep(4 * commitTimeout) // the voters that run acknowledge another request
+			l.transfers.PassBeforeHalt()
 		},
 	} {
 		runVirtual(t, reason, func(t *testing.T) {
 			c, l := startPatientCluster(t, 5, noWatchdog)
 			hung := c.others(l)[0]
-			eventually(t, "a successor", func() bool { _, err := l.transfers.successor(hung.cfg.ID); return err == nil })
+			eventually(t, "a successor", func() bool { _, err := l.transfers.Successor(hung.cfg.ID); return err == nil })
 			c.hang(hung, anyRequest)
 			begin(c, l, hung)
 			c.leader(l, hung)
@@ -156,12 +158,12 @@ func TestDelayedOrderAllowsNoStaleRead(t *testing.T) {
 		eventually(t, "the exclusive lease", func() bool { return old.ConfirmLeader(0) })
 		eventually(t, "equal logs", func() bool { return next.Status().LogLast == old.Status().LogLast })
 		c.sever(old)
-		req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(old.replica.raftID)}}
-		if err := old.replica.trans.TimeoutNow(next.replica.serverID(), raft.ServerAddress(next.cfg.self().Peer), req, &raft.TimeoutNowResponse{}); err != nil {
+		req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(old.replica.RaftID)}}
+		if err := old.replica.Transport.TimeoutNow(next.replica.ServerID(), raft.ServerAddress(next.self().Peer), req, &raft.TimeoutNowResponse{}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "an election", next.replica.leads)
-		time.Sleep(2 * exclusiveWait) // gives a defect time to show
+		eventually(t, "an election", next.replica.Leads)
+		time.Sleep(2 * lease.ExclusiveWait) // gives a defect time to show
 		eventually(t, "the successor to decide", func() bool {
 			c.clock.stopped.Add(int64(time.Millisecond))
 			return next.Leading()
@@ -176,19 +178,19 @@ func TestLateOrderIsRefused(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c, l := startPatientCluster(t, 3)
-		to, _ := findServer(l.replica.configuration().Servers, c.others(l)[0].cfg.ID)
+		to, _ := replica.FindServer(l.replica.Configuration().Servers, c.others(l)[0].cfg.ID)
 		var sent sync.Map
 		note := func(_ string, b []byte) { sent.Store(timeoutNow(b), string(b)) }
 		c.beforeWrite.Store(&note)
 		term := l.Status().Term
-		if err := <-l.transfers.order(to, term-1); err == nil || err.Error() != errLateOrder.Error() {
+		if err := <-l.transfers.Order(to, term-1); err == nil || !strings.Contains(err.Error(), "arrived too late") {
 			t.Errorf("an order of an earlier term: %v", err)
 		}
-		if request, _ := sent.Load(true); !strings.Contains(request.(string), l.replica.raftID+" term ") {
+		if request, _ := sent.Load(true); !strings.Contains(request.(string), l.replica.RaftID+" term ") {
 			t.Errorf("a release that trusts its leader's ID would skip the wait for the lease: %q", request)
 		}
 		c.clock.boot.Add(int64(l.Node.cfg.Heartbeat)) // the processes were stopped
-		if err := <-l.transfers.order(to, term); err == nil || err.Error() != errLateOrder.Error() {
+		if err := <-l.transfers.Order(to, term); err == nil || !strings.Contains(err.Error(), "arrived too late") {
 			t.Errorf("an order that waited for the process: %v", err)
 		}
 		wantLeading(t, l)
@@ -211,7 +213,10 @@ func TestLeaderBesideAnOldReleaseConfirmsEachRead(t *testing.T) {
 			return l.ConfirmLeader(time.Second)
 		})
 		frozen.stop()
-		eventually(t, "acknowledgements", func() bool { return l.lease.acks.fresh(l.Status().Term, frozen.Boot(), int64(exclusiveLease)) })
+		eventually(t, "acknowledgements", func() bool {
+			ack, _ := l.lease.LastAck(c.others(l)[0].replica.ServerID(), l.Status().Term)
+			return ack.Sent == frozen.Boot()
+		})
 		if l.ConfirmLeader(0) {
 			t.Error("it relies on earlier acknowledgements")
 		}

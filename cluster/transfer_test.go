@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
 )
 
@@ -15,8 +16,8 @@ import (
 func votesAsked(t testing.TB, n *testNode) <-chan raft.RequestVoteRequest {
 	t.Helper()
 	seen := make(chan raft.Observation, 64)
-	eventually(t, n.cfg.ID+" to run raft", func() bool { return n.replica.raft.Load() != nil })
-	r := n.replica.raft.Load()
+	eventually(t, n.cfg.ID+" to run raft", func() bool { return n.replica.Raft() != nil })
+	r := n.replica.Raft()
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool { _, ok := o.Data.(raft.RequestVoteRequest); return ok })
 	r.RegisterObserver(o)
 	t.Cleanup(func() {
@@ -53,7 +54,7 @@ func TestLeaderWhoseDiskHangsHandsOver(t *testing.T) {
 			t.Error("the others elected by themselves: nobody handed over to them")
 		}
 		put(t, next, "after")
-		if _, err := askStatus(next.peers.port, l.Node.cfg.self().Peer, testPatience); err != nil {
+		if _, err := peerview.AskStatus(next.peers.Port, l.env.Self().Peer, testPatience); err != nil {
 			t.Fatalf("its peers' questions wait for its disk, and their calls behind them: %v", err)
 		}
 		if s := l.Status(); s.LogLast == 0 {
@@ -63,8 +64,8 @@ func TestLeaderWhoseDiskHangsHandsOver(t *testing.T) {
 			t.Error("the node with the stuck disk would still decide")
 		}
 		eventually(t, "the node with the stuck disk to send its clients' calls to who leads now", func() bool {
-			id, _ := l.peers.leader()
-			return id == next.replica.serverID()
+			id, _ := l.peers.Leader()
+			return id == next.replica.ServerID()
 		})
 		if _, ok := l.Touch(); ok {
 			t.Error("the node with the stuck disk still answers from its state")
@@ -112,7 +113,7 @@ func TestLeadershipHandedToANodeWhoseDiskHangsToo(t *testing.T) {
 		}
 		hangs := func() (stuck []*testNode) {
 			for _, n := range c.nodes {
-				if n.replica.stuck(n.clock.Boot()) {
+				if n.replica.Stuck(n.clock.Boot()) {
 					stuck = append(stuck, n)
 				}
 			}
@@ -172,7 +173,7 @@ func TestANodeWhoseDiskHangsCanBeClosed(t *testing.T) {
 		put(t, n, "before")
 		release := disk.holdWrites()
 		defer release()
-		n.life.background.Go(func() { disk.write() }) // a chore that writes, too
+		n.life.Go(func() { disk.write() }) // a chore that writes, too
 		go tryPut(n, "stuck")
 		eventually(t, "a write to be under way", func() bool { return n.disk.Writing.Load() != logstore.Idle })
 		begun := time.Now()
@@ -183,50 +184,49 @@ func TestANodeWhoseDiskHangsCanBeClosed(t *testing.T) {
 	})
 }
 
-// Voters whose disks share one that is slow would pass the leadership round, faster than
-// anything is written.
-func TestLeadershipIsNotHandedOnAtOnce(t *testing.T) {
-	t.Parallel()
-	virtual(t, func(t *testing.T) {
-		c, disks := startBreakableCluster(t)
-		l := c.leader()
-		put(t, l, "before")
-		asked := make(chan raft.RequestVoteRequest, 64)
-		for _, n := range c.others(l) {
-			votes := votesAsked(t, n)
-			go func() { asked <- <-votes }()
-		}
-		l.transfers.transferred.Store(l.clock.Boot() + int64(time.Hour)) // so that it stays recent
-		release := disks[l].holdWrites()
-		defer release()
-		go tryPut(l, "stuck")
-		put(t, c.leader(l), "after")
-		if req := <-asked; req.LeadershipTransfer {
-			t.Error("it was handed over again")
-		}
-	})
-}
-
 func TestOrderToLeadIsTheBeginningOfARest(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 3)
 		l := c.leader()
 		put(t, l, "before")
-		eventually(t, "a successor", func() bool { _, err := l.transfers.successor(""); return err == nil })
-		before := l.clock.Boot()
-		_, answer, err := l.transfers.pass()
+		eventually(t, "a successor", func() bool { _, err := l.transfers.Successor(""); return err == nil })
+		inTouch(t, l)
+		_, answer, err := l.transfers.Pass()
 		if err != nil {
 			t.Fatal(err)
 		}
-		<-answer
-		if l.transfers.transferred.Load() < before {
+		if l.transfers.Rest() == 0 {
 			t.Error("the next one may follow at once")
 		}
-		l.lease.acks.mu.Lock()
-		defer l.lease.acks.mu.Unlock()
-		if l.lease.acks.floor < before {
+		if l.lease.InTouch() {
 			t.Error("what was acknowledged before still counts")
+		}
+		<-answer
+	})
+}
+
+// Voters whose disks share one that is slow would pass the leadership round, faster than
+// anything is written.
+func TestLeadershipIsNotHandedOnAtOnce(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c, disks := startBreakableCluster(t, func(cfg *Config) { cfg.Election = 10 * testHeartbeat }) // for a long rest
+		l := c.leader()
+		c.change(l, Change{Op: ChangeTransfer})
+		c.change(c.leader(l), Change{Op: ChangeTransfer, ID: l.cfg.ID})
+		eventually(t, "it to lead again", l.Leading)
+		asked := make(chan raft.RequestVoteRequest, 64)
+		for _, n := range c.others(l) {
+			votes := votesAsked(t, n)
+			go func() { asked <- <-votes }()
+		}
+		release := disks[l].holdWrites()
+		defer release()
+		go tryPut(l, "stuck")
+		put(t, c.leader(l), "after")
+		if req := <-asked; req.LeadershipTransfer {
+			t.Error("it was handed over again")
 		}
 	})
 }

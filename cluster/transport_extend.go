@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/replica"
 	"limitd/fsm"
 )
 
@@ -16,7 +17,7 @@ const (
 
 // extendRequest adds the entries that follow those of a request to a non-voter.
 func (n *Node) extendRequest(id raft.ServerID, req *raft.AppendEntriesRequest) {
-	r, entries := n.replica.raft.Load(), req.Entries
+	r, entries := n.replica.Raft(), req.Entries
 	if r == nil || len(entries) == 0 || n.EntryVersion() < fsm.VersionLedger { // earlier releases write a request as one batch
 		return
 	}
@@ -24,7 +25,7 @@ func (n *Node) extendRequest(id raft.ServerID, req *raft.AppendEntriesRequest) {
 	if next > last {
 		return
 	}
-	s, member := findServer(n.replica.configuration().Servers, string(id))
+	s, member := replica.FindServer(n.replica.Configuration().Servers, string(id))
 	if !member || s.Suffrage == raft.Voter {
 		return
 	}

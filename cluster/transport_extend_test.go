@@ -22,11 +22,11 @@ func TestRequestsToANonVoterAreExtended(t *testing.T) {
 		}
 		eventually(t, "the non-voter to follow", func() bool { return has(far, "0") && has(far, fmt.Sprint(10*maxAppend-1)) })
 
-		r := leader.replica.raft.Load()
+		r := leader.replica.Raft()
 		first := r.LastIndex() - 5*maxAppend
 		length := func(to *testNode, term uint64) int {
 			req := &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: first}}}
-			leader.extendRequest(to.replica.serverID(), req)
+			leader.extendRequest(to.replica.ServerID(), req)
 			for i, l := range req.Entries {
 				if l.Index != first+uint64(i) {
 					t.Fatalf("entry %d has the index %d", i, l.Index)

@@ -32,7 +32,7 @@ func installCluster(t *testing.T) *testCluster {
 	}
 	for _, n := range c.nodes {
 		patiently(t, n.cfg.ID+" to keep only the floor", func() bool {
-			return n.replica.raft.Load() != nil && n.replica.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing
+			return n.replica.Raft() != nil && n.replica.Raft().ReloadableConfig().TrailingLogs == logstore.MinTrailing
 		})
 	}
 	return c
@@ -141,7 +141,7 @@ func (l *load) endAndCheck(c *testCluster) {
 
 // fillLog puts entries into the log of a leader that are void: decided on nothing.
 func fillLog(n *testNode, count int) {
-	r := n.replica.raft.Load()
+	r := n.replica.Raft()
 	entry := fsm.AppendEntry(nil, fsm.Turn{Term: r.CurrentTerm()}, nil)
 	var wg sync.WaitGroup
 	for i := range 32 {
@@ -157,20 +157,20 @@ func fillLog(n *testNode, count int) {
 // compact fills the log with more than stays behind a snapshot, and takes one.
 func compact(n *testNode) {
 	fillLog(n, logstore.MinTrailing+100)
-	n.compactor.takeSnapshot(n.replica.raft.Load()) // whether it did is looked at where it matters
+	n.compactor.takeSnapshot(n.replica.Raft()) // whether it did is looked at where it matters
 }
 
 // leaveBehind cuts a follower off until no other node's log reaches back to its end.
 func (c *testCluster) leaveBehind(f *testNode) (end uint64) {
 	c.t.Helper()
 	c.sever(f)
-	end, _ = f.replica.logs.LastIndex()
+	end, _ = f.replica.Logs.LastIndex()
 	patiently(c.t, "the others to compact their logs", func() bool {
 		compact(c.leader(f))
 		reach := false
 		for _, n := range c.others(f) {
-			n.compactor.takeSnapshot(n.replica.raft.Load())
-			first, _ := n.replica.logs.FirstIndex()
+			n.compactor.takeSnapshot(n.replica.Raft())
+			first, _ := n.replica.Logs.FirstIndex()
 			reach = reach || first <= end+1
 		}
 		return !reach
@@ -187,7 +187,7 @@ func (c *testCluster) onSend(f func(from *testNode, count int)) {
 			i := int(count.Add(1))
 			return io.MultiReader(io.LimitReader(data, 1_000_000), hook(func() { f(n, i) }), data)
 		}
-		n.replica.trans.slow.Store(&slow)
+		n.replica.Transport.Slow.Store(&slow)
 	}
 }
 
@@ -202,7 +202,7 @@ func (h hook) Read([]byte) (int, error) {
 func (c *testCluster) caughtUp(f *testNode, end uint64) {
 	c.t.Helper()
 	mark := c.leader().FSM().State().Last
-	patiently(c.t, "the follower to be sent a snapshot", func() bool { m, _ := f.replica.snapshots().Meta(); return m.Index > end })
+	patiently(c.t, "the follower to be sent a snapshot", func() bool { m, _ := f.replica.Snapshots().Meta(); return m.Index > end })
 	patiently(c.t, "the follower to catch up", func() bool { return f.FSM().State().Last >= mark })
 }
 
@@ -232,10 +232,10 @@ func TestFollowerCatchesUpThoughTheLeaderCompactsMeanwhile(t *testing.T) {
 			sent := from.keeps(f)
 			compact(from)
 			compact(from)
-			if m, _ := from.replica.snapshots().Meta(); m.Index < sent+logstore.MinTrailing {
+			if m, _ := from.replica.Snapshots().Meta(); m.Index < sent+logstore.MinTrailing {
 				return // it leads no more, and got nothing into its log
 			}
-			if first, _ := from.replica.logs.FirstIndex(); first > sent+1 {
+			if first, _ := from.replica.Logs.FirstIndex(); first > sent+1 {
 				t.Errorf("the log begins at %d, while a snapshot of %d is being sent", first, sent)
 			}
 		})
@@ -244,7 +244,7 @@ func TestFollowerCatchesUpThoughTheLeaderCompactsMeanwhile(t *testing.T) {
 		load.endAndCheck(c)
 		l := c.leader()
 		patiently(t, "the leader to keep only the floor again", func() bool {
-			return l.replica.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing
+			return l.replica.Raft().ReloadableConfig().TrailingLogs == logstore.MinTrailing
 		})
 	})
 }
@@ -253,7 +253,7 @@ func TestFollowerCatchesUpThoughTheLeaderCompactsMeanwhile(t *testing.T) {
 func (tn *testNode) keeps(f *testNode) uint64 {
 	tn.compactor.holds.mu.Lock()
 	defer tn.compactor.holds.mu.Unlock()
-	return tn.compactor.holds.of[f.replica.serverID()].from
+	return tn.compactor.holds.of[f.replica.ServerID()].from
 }
 
 func TestFollowerThatIsStoppedInTheMiddleOfAnInstall(t *testing.T) {
@@ -333,12 +333,12 @@ func TestLeaderChangesInTheMiddleOfAnInstall(t *testing.T) {
 // offer sends a snapshot as a leader does, body and all.
 func offer(from, to *testNode, m raft.SnapshotMeta, body []byte) error {
 	req := &raft.InstallSnapshotRequest{
-		RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(from.replica.raftID), Addr: []byte(from.cfg.self().Peer)},
-		SnapshotVersion: 1, Term: from.replica.raft.Load().CurrentTerm(), LastLogIndex: m.Index, LastLogTerm: m.Term, Size: int64(len(body)),
+		RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(from.replica.RaftID), Addr: []byte(from.self().Peer)},
+		SnapshotVersion: 1, Term: from.replica.Raft().CurrentTerm(), LastLogIndex: m.Index, LastLogTerm: m.Term, Size: int64(len(body)),
 		Configuration: raft.EncodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
 	}
 	var resp raft.InstallSnapshotResponse
-	err := from.replica.trans.NetworkTransport.InstallSnapshot(to.replica.serverID(), raft.ServerAddress(to.cfg.self().Peer), req, &resp, bytes.NewReader(body))
+	err := from.replica.Transport.NetworkTransport.InstallSnapshot(to.replica.ServerID(), raft.ServerAddress(to.self().Peer), req, &resp, bytes.NewReader(body))
 	if err == nil && !resp.Success {
 		err = errors.New("refused")
 	}
@@ -353,17 +353,17 @@ func TestSnapshotThatIsNotNewerIsNotLoaded(t *testing.T) {
 		l := c.leader()
 		f := c.others(l)[0]
 		take := func(n *testNode) raft.SnapshotMeta {
-			if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+			if err := n.compactor.takeSnapshot(n.replica.Raft()); err != nil {
 				t.Fatal(err)
 			}
-			metas, err := n.replica.snapshots().List()
+			metas, err := n.replica.Snapshots().List()
 			if err != nil || len(metas) != 1 {
 				t.Fatal(metas, err)
 			}
 			return *metas[0]
 		}
 		body := func(n *testNode, m raft.SnapshotMeta) []byte {
-			_, rc, err := n.replica.snapshots().Open(m.ID)
+			_, rc, err := n.replica.Snapshots().Open(m.ID)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -383,7 +383,7 @@ func TestSnapshotThatIsNotNewerIsNotLoaded(t *testing.T) {
 		same := take(f)
 		sameBody := body(f, same)
 		file := func() os.FileInfo {
-			st, err := os.Stat(f.replica.snapshots().Path())
+			st, err := os.Stat(f.replica.Snapshots().Path())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -431,7 +431,7 @@ func TestSenderThatStallsDoesNotHoldTheVote(t *testing.T) {
 		c.sever(old)
 		next := c.others(old)[1]
 		patiently(t, "the other one to lead, by the follower's vote", func() bool {
-			next.replica.trans.campaign()
+			next.replica.Transport.Campaign()
 			time.Sleep(worldHeartbeat)
 			return next.Leading()
 		})

@@ -9,14 +9,14 @@ import (
 
 // replicate sends b what a leader sends to tell of its commit index.
 func replicate(l, b *testNode) <-chan error {
-	r := l.replica.raft.Load()
+	r := l.replica.Raft()
 	req := &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.replica.raftID), Addr: []byte(l.Node.cfg.self().Peer)},
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.replica.RaftID), Addr: []byte(l.env.Self().Peer)},
 		Term:      r.CurrentTerm(), LeaderCommitIndex: 1,
 	}
 	done := make(chan error, 1)
 	go func() {
-		done <- l.replica.trans.AppendEntries(b.replica.serverID(), raft.ServerAddress(b.Node.cfg.self().Peer), req, &raft.AppendEntriesResponse{})
+		done <- l.replica.Transport.AppendEntries(b.replica.ServerID(), raft.ServerAddress(b.env.Self().Peer), req, &raft.AppendEntriesResponse{})
 	}()
 	return done
 }
@@ -30,20 +30,20 @@ func TestFollowerThatComesBackIsReplicatedToAtOnce(t *testing.T) {
 		l := c.leader()
 		back := c.others(l)[0]
 		put(t, l, "before")
-		term, at := l.replica.raft.Load().CurrentTerm(), raft.ServerAddress(back.Node.cfg.self().Peer)
+		term, at := l.replica.Raft().CurrentTerm(), raft.ServerAddress(back.env.Self().Peer)
 		c.sever(back)
-		eventually(t, "the leader to miss it", func() bool { return !l.lease.inContact(back.replica.serverID(), term) })
+		eventually(t, "the leader to miss it", func() bool { return !l.lease.InContact(back.replica.ServerID(), term) })
 		done := replicate(l, back)
 		put(t, l, "meanwhile")
 		select {
 		case err := <-done:
-			if l.replica.replicatesTo(back.replica.serverID(), at, term) {
+			if l.replica.ReplicatesTo(back.replica.ServerID(), at, term) {
 				t.Errorf("raft hears at each attempt that there is no contact, and waits longer after each: %v", err)
 			}
 		default:
 			c.heal()
 			<-done
-			if l.replica.replicatesTo(back.replica.serverID(), at, term) && !l.lease.inContact(back.replica.serverID(), term) {
+			if l.replica.ReplicatesTo(back.replica.ServerID(), at, term) && !l.lease.InContact(back.replica.ServerID(), term) {
 				t.Error("raft is to replicate again though there is no contact")
 			}
 		}
@@ -79,10 +79,10 @@ func TestFollowerThatComesBackInALaterTermCatchesUp(t *testing.T) {
 		back := c.others(l)[0]
 		put(t, l, "before")
 		c.converge()
-		term := l.replica.raft.Load().CurrentTerm()
+		term := l.replica.Raft().CurrentTerm()
 		c.sever(back)
-		back.replica.trans.campaign()
-		eventually(t, "a later term", func() bool { return back.replica.raft.Load().CurrentTerm() > term })
+		back.replica.Transport.Campaign()
+		eventually(t, "a later term", func() bool { return back.replica.Raft().CurrentTerm() > term })
 		put(t, c.leader(back), "meanwhile")
 		time.Sleep(4 * testHeartbeat) // lets the election and Raft's retries end
 		c.heal()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/formats"
 	"limitd/fsm"
 )
 
@@ -17,10 +18,10 @@ func TestTurnAllowsACutOnceAllMembersReadIt(t *testing.T) {
 		old := c.nodes[2]
 		c.start(c.nodes[0])
 		c.start(c.nodes[1])
-		c.start(old, reading(firstVersions))
+		c.start(old, reading(formats.First))
 		heardAll := func(n *testNode) bool {
-			for _, s := range n.replica.configuration().Servers {
-				if p, ok := n.peers.polledPeer(datadir.NodeID(string(s.ID))); s.ID != n.replica.serverID() && (!ok || p.status.RaftID != string(s.ID)) {
+			for _, s := range n.replica.Configuration().Servers {
+				if p, ok := n.peers.PolledPeer(datadir.NodeID(string(s.ID))); s.ID != n.replica.ServerID() && (!ok || p.Status.RaftID != string(s.ID)) {
 					return false
 				}
 			}

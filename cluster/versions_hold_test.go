@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
 )
 
@@ -33,7 +34,7 @@ func TestHeldNodeStopsIfTheLevelRoseWhileItWasDown(t *testing.T) {
 		held.Close()
 		for _, tn := range c.nodes[:2] { // it was seen without the hold
 			tn.pollOnce()
-			tn.peers.notePolled(peerStatus{RaftID: held.replica.raftID, ReadsEntry: fsm.ReadsEntry})
+			tn.peers.NotePolled(peerview.Status{RaftID: held.replica.RaftID, ReadsEntry: fsm.ReadsEntry})
 		}
 		put(t, c.leader(held), "risen")
 		c.start(held)

@@ -5,12 +5,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/formats"
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
 )
 
 // beforeTxn makes a node read what the last release without feature levels reads.
-var beforeTxn = reading(versions{fsm.VersionTxn - 1, 1})
+var beforeTxn = reading(formats.Versions{Entry: fsm.VersionTxn - 1, Stream: 1})
 
 func wantLevel(t *testing.T, n *Node) {
 	t.Helper()
@@ -35,10 +37,10 @@ func turnVersion(c *testCluster) (version uint8) {
 // dropLog takes a snapshot and deletes the log entries that it covers.
 func dropLog(t *testing.T, tn *testNode) {
 	t.Helper()
-	if err := tn.compactor.takeSnapshot(tn.replica.raft.Load()); err != nil {
+	if err := tn.compactor.takeSnapshot(tn.replica.Raft()); err != nil {
 		t.Fatal(err)
 	}
-	m, _ := tn.replica.snapshots().Meta()
+	m, _ := tn.replica.Snapshots().Meta()
 	if err := tn.cache.DeleteRange(1, m.Index); err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +51,7 @@ func TestLevelHoldsFromBootstrapThroughRestartsWithAMemberDown(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 3)
 		for _, tn := range c.nodes {
-			eventually(t, "raft to run", func() bool { return tn.replica.raft.Load() != nil })
+			eventually(t, "raft to run", func() bool { return tn.replica.Raft() != nil })
 			wantLevel(t, tn.Node)
 		}
 		put(t, c.leader(), "k")
@@ -64,7 +66,7 @@ func TestLevelHoldsFromBootstrapThroughRestartsWithAMemberDown(t *testing.T) {
 		if got := turnVersion(c); got != fsm.ReadsEntry {
 			t.Errorf("a turn has version %d while a member is down", got)
 		}
-		if c.leader().formats.unreadable(peerStatus{ReadsEntry: fsm.VersionTxn - 1}) == nil {
+		if c.leader().formats.Unreadable(peerview.Status{ReadsEntry: fsm.VersionTxn - 1}) == nil {
 			t.Error("an old node may join")
 		}
 	})
@@ -85,14 +87,14 @@ func TestLevelWaitsForTheLastMemberAndArrivesWithASnapshot(t *testing.T) {
 			if got, turn := tn.EntryVersion(), turnVersion(c); max(got, turn) >= fsm.VersionTxn {
 				t.Fatalf("%s is at level %d and a turn at %d while a member is old", tn.cfg.ID, got, turn)
 			}
-			if tn.failover.enabled() {
+			if tn.failover.Enabled() {
 				t.Errorf("%s allows early elections while a member is old", tn.cfg.ID)
 			}
 		}
 		last.Close()
 		for _, tn := range c.nodes[:2] { // it was seen upgraded and went down again
 			tn.pollOnce()
-			tn.peers.notePolled(peerStatus{RaftID: last.replica.raftID, ReadsEntry: fsm.ReadsEntry})
+			tn.peers.NotePolled(peerview.Status{RaftID: last.replica.RaftID, ReadsEntry: fsm.ReadsEntry})
 		}
 		put(t, c.leader(last), "upgraded")
 		for _, tn := range c.nodes[:2] {
@@ -102,21 +104,21 @@ func TestLevelWaitsForTheLastMemberAndArrivesWithASnapshot(t *testing.T) {
 		}
 		c.start(last)
 		noPolls := func(raft.ServerID) error { return errCut }
-		last.replica.trans.cut.Store(&noPolls)
+		last.replica.Transport.Cut.Store(&noPolls)
 		eventually(t, "the snapshot", func() bool { return has(last, "upgraded") })
-		if m, err := logstore.DecodeNote(last.replica.snapshots().Note()); err != nil || m.Level != fsm.ReadsEntry {
+		if m, err := logstore.DecodeNote(last.replica.Snapshots().Note()); err != nil || m.Level != fsm.ReadsEntry {
 			t.Errorf("the installed snapshot notes level %d: %v", m.Level, err)
 		}
 	})
 }
 
 func TestOldNodeCannotJoinWhileAnUnheardMemberMayHaveRaisedTheLevel(t *testing.T) {
-	old := peerStatus{RaftID: "n9-99999999", ReadsEntry: 2}
+	old := peerview.Status{RaftID: "n9-99999999", ReadsEntry: 2}
 	unheard := member{id: "n1-11111111"}
-	if leaderOf(versions{3, 1}, unheard).formats.unreadable(old) == nil {
+	if leaderOf(formats.Versions{Entry: 3, Stream: 1}, unheard).formats.Unreadable(old) == nil {
 		t.Error("it may join although no member is known to be as old")
 	}
-	if err := leaderOf(versions{3, 1}, unheard, member{"n2-22222222", versions{2, 1}}).formats.unreadable(old); err != nil {
+	if err := leaderOf(formats.Versions{Entry: 3, Stream: 1}, unheard, member{"n2-22222222", formats.Versions{Entry: 2, Stream: 1}}).formats.Unreadable(old); err != nil {
 		t.Errorf("it may not join a mixed cluster: %v", err)
 	}
 }

@@ -11,12 +11,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/formats"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
 
 // oldVersions are what the release before this build reads.
-var oldVersions = versions{fsm.ReadsEntry - 1, snapshot.Reads - 1}
+var oldVersions = formats.Versions{Entry: fsm.ReadsEntry - 1, Stream: snapshot.Reads - 1}
 
 // asOld makes a node of this build one of the release before.
 func asOld(n *Node) { reading(oldVersions)(n) }
@@ -24,10 +25,10 @@ func asOld(n *Node) { reading(oldVersions)(n) }
 // newestVersionOf is the version of the newest batch in a node's log.
 func newestVersionOf(t *testing.T, tn *testNode) byte {
 	t.Helper()
-	last, _ := tn.replica.logs.LastIndex()
+	last, _ := tn.replica.Logs.LastIndex()
 	for ; last > 0; last-- {
 		var l raft.Log
-		if err := tn.replica.logs.Read(last, &l); err != nil {
+		if err := tn.replica.Logs.Read(last, &l); err != nil {
 			t.Fatal(err)
 		}
 		if l.Type == raft.LogCommand {
@@ -53,8 +54,8 @@ func TestUpgradeNodeByNode(t *testing.T) {
 			leader = c.leader(old)
 		}
 		allHeard := func() bool {
-			for _, s := range leader.replica.configuration().Servers {
-				if _, ok := leader.peers.polledPeer(datadir.NodeID(string(s.ID))); !ok && s.ID != leader.replica.serverID() {
+			for _, s := range leader.replica.Configuration().Servers {
+				if _, ok := leader.peers.PolledPeer(datadir.NodeID(string(s.ID))); !ok && s.ID != leader.replica.ServerID() {
 					return false
 				}
 			}
@@ -62,10 +63,10 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		}
 		eventually(t, "the leader to hear what all read", allHeard)
 		put(t, leader, "before")
-		if v := newestVersionOf(t, leader); v != oldVersions.entry || old.fatalReason() != nil {
-			t.Fatalf("version %d was written, the old node reads up to %d (%v)", v, oldVersions.entry, old.fatalReason())
+		if v := newestVersionOf(t, leader); v != oldVersions.Entry || old.fatalReason() != nil {
+			t.Fatalf("version %d was written, the old node reads up to %d (%v)", v, oldVersions.Entry, old.fatalReason())
 		}
-		if s := leader.Status(); s.WritesEntry != oldVersions.entry {
+		if s := leader.Status(); s.WritesEntry != oldVersions.Entry {
 			t.Errorf("the status tells version %d", s.WritesEntry)
 		}
 
@@ -81,7 +82,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		joiner := c.newcomer("n9", func(cfg *Config) { cfg.NonVoter = true })
 		c.start(joiner, asOld)
 		eventually(t, "the old newcomer to be refused", func() bool { return joiner.fatalReason() != nil })
-		refusal := fmt.Sprintf("reads entries up to version %d, but version %d is in use", oldVersions.entry, fsm.ReadsEntry)
+		refusal := fmt.Sprintf("reads entries up to version %d, but version %d is in use", oldVersions.Entry, fsm.ReadsEntry)
 		if err := joiner.fatalReason(); !errors.Is(err, ErrJoinRefused) || !strings.Contains(err.Error(), refusal) {
 			t.Errorf("the old newcomer: %v", err)
 		}

@@ -15,7 +15,9 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"limitd/cluster/internal/formats"
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -29,11 +31,11 @@ func inVersion(version byte, entry []byte) []byte {
 }
 
 // reading makes a node one that reads no more than v: what it tells, and what it takes into its log.
-func reading(v versions) func(*Node) {
+func reading(v formats.Versions) func(*Node) {
 	return func(n *Node) {
-		n.formats.reads = v
-		n.replica.logs.Readable = func(data []byte) error {
-			if len(data) > 0 && data[0] > v.entry {
+		n.formats.Reads = v
+		n.replica.Logs.Readable = func(data []byte) error {
+			if len(data) > 0 && data[0] > v.Entry {
 				return fmt.Errorf("%w %d", fsm.ErrVersion, data[0])
 			}
 			return nil
@@ -72,7 +74,7 @@ func TestNodeStopsBeforeItStoresAnEntryThatItDoesNotRead(t *testing.T) {
 		var victim atomic.Pointer[Node]
 		for _, tn := range c.nodes {
 			c.start(tn, func(n *Node) {
-				n.replica.logs.Readable = func(data []byte) error {
+				n.replica.Logs.Readable = func(data []byte) error {
 					if victim.Load() == n {
 						return fsm.CheckVersion(data)
 					}
@@ -94,7 +96,7 @@ func TestNodeStopsBeforeItStoresAnEntryThatItDoesNotRead(t *testing.T) {
 		victim.Store(old.Node)
 		var last uint64
 		for {
-			last, _ = leader.replica.logs.LastIndex() // and nobody proposes while the turn is held
+			last, _ = leader.replica.Logs.LastIndex() // and nobody proposes while the turn is held
 			if _, o := leader.Commit(inVersion(nextEntry, putEntry(turn, "after"))); o != fsm.Refused {
 				break
 			}
@@ -111,10 +113,10 @@ func TestNodeStopsBeforeItStoresAnEntryThatItDoesNotRead(t *testing.T) {
 			t.Error("it leads")
 		}
 		var l raft.Log
-		if err := old.replica.logs.Backend.GetLog(last+1, &l); !errors.Is(err, raft.ErrLogNotFound) {
+		if err := old.replica.Logs.Backend.GetLog(last+1, &l); !errors.Is(err, raft.ErrLogNotFound) {
 			t.Errorf("the entry is in its log: %v", err)
 		}
-		if err := old.replica.logs.Backend.GetLog(last, &l); err != nil {
+		if err := old.replica.Logs.Backend.GetLog(last, &l); err != nil {
 			t.Errorf("the entry before is not: %v", err)
 		}
 	})
@@ -133,7 +135,7 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		last, _ = tn.replica.logs.LastIndex()
+		last, _ = tn.replica.Logs.LastIndex()
 		if err := tn.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -237,21 +239,21 @@ func TestNodeStopsAtASnapshotThatItDoesNotRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.Bytes()[len("LIMITD")] = snapshot.Reads + 1
-		before, _ := old.replica.snapshots().Meta()
-		r := old.replica.raft.Load()
+		before, _ := old.replica.Snapshots().Meta()
+		r := old.replica.Raft()
 		rpc := raft.RPC{
 			Command: &raft.InstallSnapshotRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.replica.raftID)}, SnapshotVersion: raft.SnapshotVersionMax,
+				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.replica.RaftID)}, SnapshotVersion: raft.SnapshotVersionMax,
 				Term: r.CurrentTerm(), LastLogIndex: r.LastIndex() + 1000, LastLogTerm: r.CurrentTerm(), Size: int64(b.Len()),
-				Configuration: raft.EncodeConfiguration(old.replica.configuration()), ConfigurationIndex: 1,
+				Configuration: raft.EncodeConfiguration(old.replica.Configuration()), ConfigurationIndex: 1,
 			},
 			Reader:   &b,
 			RespChan: make(chan raft.RPCResponse, 1),
 		}
-		old.replica.trans.deliver(old.replica.trans.watchInstall(rpc))
+		old.replica.Transport.Deliver(old.replica.Transport.WatchInstall(rpc))
 		eventually(t, "the follower to stop", func() bool { return old.fatalReason() != nil })
 		wantNewer(t, old.fatalReason(), "snapshot from the leader", fmt.Sprintf("unknown format version %d, this limitd reads versions up to %d", snapshot.Reads+1, snapshot.Reads))
-		if after, _ := old.replica.snapshots().Meta(); after.Index != before.Index {
+		if after, _ := old.replica.Snapshots().Meta(); after.Index != before.Index {
 			t.Errorf("the snapshot at %d was replaced by one at %d", before.Index, after.Index)
 		}
 		put(t, leader, "the others go on")
@@ -261,19 +263,19 @@ func TestNodeStopsAtASnapshotThatItDoesNotRead(t *testing.T) {
 // member is a node of the tests below with what it told of itself.
 type member struct {
 	id    string
-	reads versions // 0: nothing
+	reads formats.Versions // 0: nothing
 }
 
 // leaderOf is a node, as far as it is needed here, that leads those members and reads own.
-func leaderOf(own versions, members ...member) *Node {
+func leaderOf(own formats.Versions, members ...member) *Node {
 	n := newNode(Config{Clock: &movedClock{}})
-	n.formats.reads, n.replica.raftID = own, "n0-00000000"
-	n.replica.logs = &logstore.Store{Backend: emptyLog{}}
-	n.replica.stored.Servers = []raft.Server{{ID: n.replica.serverID()}}
+	n.formats.Reads, n.replica.RaftID = own, "n0-00000000"
+	n.replica.Logs = &logstore.Store{Backend: emptyLog{}}
+	n.replica.Stored.Servers = []raft.Server{{ID: n.replica.ServerID()}}
 	for _, m := range members {
-		n.replica.stored.Servers = append(n.replica.stored.Servers, raft.Server{ID: raft.ServerID(m.id), Suffrage: raft.Nonvoter})
-		if m.reads != (versions{}) {
-			n.peers.notePolled(peerStatus{RaftID: m.id, ReadsEntry: m.reads.entry, ReadsStream: m.reads.stream})
+		n.replica.Stored.Servers = append(n.replica.Stored.Servers, raft.Server{ID: raft.ServerID(m.id), Suffrage: raft.Nonvoter})
+		if m.reads != (formats.Versions{}) {
+			n.peers.NotePolled(peerview.Status{RaftID: m.id, ReadsEntry: m.reads.Entry, ReadsStream: m.reads.Stream})
 		}
 	}
 	return n
@@ -283,32 +285,33 @@ func leaderOf(own versions, members ...member) *Node {
 type emptyLog struct{ logstore.Backend }
 
 func (emptyLog) FirstIndex() (uint64, error) { return 0, nil }
-func (emptyLog) LastIndex() (uint64, error)  { return 0, nil }
+
+func (emptyLog) LastIndex() (uint64, error) { return 0, nil }
 
 func TestLeaderWritesTheNewestVersionThatAllMembersRead(t *testing.T) {
 	const n1, n2 = "n1-11111111", "n2-22222222"
 	for _, c := range []struct {
 		name    string
-		own     versions
+		own     formats.Versions
 		members []member
-		want    versions
+		want    formats.Versions
 	}{
-		{"alone", versions{3, 2}, nil, versions{3, 2}},
-		{"all the same", versions{2, 2}, []member{{n1, versions{2, 2}}, {n2, versions{2, 2}}}, versions{2, 2}},
-		{"one is older", versions{3, 3}, []member{{n1, versions{3, 3}}, {n2, versions{2, 1}}}, versions{2, 1}},
-		{"each format for itself", versions{3, 3}, []member{{n1, versions{3, 1}}, {n2, versions{2, 3}}}, versions{2, 1}},
-		{"the others are newer", versions{1, 1}, []member{{n1, versions{2, 2}}, {n2, versions{2, 2}}}, versions{1, 1}},
-		{"one has told nothing", versions{2, 2}, []member{{n1, versions{2, 2}}, {n2, versions{}}}, versions{1, 1}},
-		{"one knows nothing of versions", versions{2, 2}, []member{{n1, versions{2, 2}}, {n2, versions{0, 2}}}, versions{1, 2}},
+		{"alone", formats.Versions{Entry: 3, Stream: 2}, nil, formats.Versions{Entry: 3, Stream: 2}},
+		{"all the same", formats.Versions{Entry: 2, Stream: 2}, []member{{n1, formats.Versions{Entry: 2, Stream: 2}}, {n2, formats.Versions{Entry: 2, Stream: 2}}}, formats.Versions{Entry: 2, Stream: 2}},
+		{"one is older", formats.Versions{Entry: 3, Stream: 3}, []member{{n1, formats.Versions{Entry: 3, Stream: 3}}, {n2, formats.Versions{Entry: 2, Stream: 1}}}, formats.Versions{Entry: 2, Stream: 1}},
+		{"each format for itself", formats.Versions{Entry: 3, Stream: 3}, []member{{n1, formats.Versions{Entry: 3, Stream: 1}}, {n2, formats.Versions{Entry: 2, Stream: 3}}}, formats.Versions{Entry: 2, Stream: 1}},
+		{"the others are newer", formats.Versions{Entry: 1, Stream: 1}, []member{{n1, formats.Versions{Entry: 2, Stream: 2}}, {n2, formats.Versions{Entry: 2, Stream: 2}}}, formats.Versions{Entry: 1, Stream: 1}},
+		{"one has told nothing", formats.Versions{Entry: 2, Stream: 2}, []member{{n1, formats.Versions{Entry: 2, Stream: 2}}, {n2, formats.Versions{}}}, formats.Versions{Entry: 1, Stream: 1}},
+		{"one knows nothing of versions", formats.Versions{Entry: 2, Stream: 2}, []member{{n1, formats.Versions{Entry: 2, Stream: 2}}, {n2, formats.Versions{Entry: 0, Stream: 2}}}, formats.Versions{Entry: 1, Stream: 2}},
 	} {
 		n := leaderOf(c.own, c.members...)
-		if got := n.formats.writes(); got != c.want {
+		if got := n.formats.Writes(); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
-	n := leaderOf(versions{2, 2}, member{n1, versions{2, 2}})
-	n.replica.stored.Servers[1].ID = "n1-99999999" // replaced, and not heard of under its new raft id
-	if got := n.formats.writes(); got != firstVersions {
+	n := leaderOf(formats.Versions{Entry: 2, Stream: 2}, member{n1, formats.Versions{Entry: 2, Stream: 2}})
+	n.replica.Stored.Servers[1].ID = "n1-99999999" // replaced, and not heard of under its new raft id
+	if got := n.formats.Writes(); got != formats.First {
 		t.Errorf("what the dead n1 read counts for the new one: %v", got)
 	}
 }
@@ -324,18 +327,18 @@ func TestSnapshotIsSentInAVersionThatItsReceiverReads(t *testing.T) {
 			t.Fatal(err)
 		}
 		for reads := uint8(0); reads <= snapshot.Reads+1; reads++ {
-			tn.peers.notePolled(peerStatus{RaftID: "n7-77777777", ReadsStream: reads})
+			tn.peers.NotePolled(peerview.Status{RaftID: "n7-77777777", ReadsStream: reads})
 			for id, want := range map[raft.ServerID]uint8{"n7-77777777": min(max(reads, 1), snapshot.Reads), "n8-88888888": 1} {
-				list, err := tn.replica.snapshots().List()
+				list, err := tn.replica.Snapshots().List()
 				if err != nil {
 					t.Fatal(err)
 				}
-				_, rc, err := tn.replica.snapshots().Open(list[0].ID)
+				_, rc, err := tn.replica.Snapshots().Open(list[0].ID)
 				if err != nil {
 					t.Fatal(err)
 				}
 				req := raft.InstallSnapshotRequest{}
-				err = tn.formats.fitStream(id, &req, rc)
+				err = tn.formats.FitStream(id, &req, rc)
 				b, readErr := io.ReadAll(rc)
 				rc.Close()
 				if err != nil || readErr != nil || b[len("LIMITD")] != want || int64(len(b)) != req.Size {
@@ -343,7 +346,7 @@ func TestSnapshotIsSentInAVersionThatItsReceiverReads(t *testing.T) {
 				}
 			}
 		}
-		if err := tn.formats.fitStream("n7-77777777", &raft.InstallSnapshotRequest{}, strings.NewReader("no snapshot")); err == nil {
+		if err := tn.formats.FitStream("n7-77777777", &raft.InstallSnapshotRequest{}, strings.NewReader("no snapshot")); err == nil {
 			t.Error("something else is sent")
 		}
 	})
@@ -351,33 +354,33 @@ func TestSnapshotIsSentInAVersionThatItsReceiverReads(t *testing.T) {
 
 func TestNodeThatDoesNotReadWhatIsInUseCannotJoin(t *testing.T) {
 	t.Parallel()
-	old := peerStatus{RaftID: "n9-99999999", Version: "0.0", ReadsEntry: 1}
-	n := leaderOf(versions{2, 2}, member{"n1-11111111", versions{2, 2}})
-	if err := n.formats.unreadable(old); err == nil || !strings.Contains(err.Error(), "n9-99999999 (limitd 0.0) reads entries up to version 1, but version 2 is in use") {
+	old := peerview.Status{RaftID: "n9-99999999", Version: "0.0", ReadsEntry: 1}
+	n := leaderOf(formats.Versions{Entry: 2, Stream: 2}, member{"n1-11111111", formats.Versions{Entry: 2, Stream: 2}})
+	if err := n.formats.Unreadable(old); err == nil || !strings.Contains(err.Error(), "n9-99999999 (limitd 0.0) reads entries up to version 1, but version 2 is in use") {
 		t.Errorf("this leader writes version 2: %v", err)
 	}
-	n = leaderOf(versions{2, 2}, member{"n1-11111111", versions{1, 1}})
-	if err := n.formats.unreadable(old); err != nil {
+	n = leaderOf(formats.Versions{Entry: 2, Stream: 2}, member{"n1-11111111", formats.Versions{Entry: 1, Stream: 1}})
+	if err := n.formats.Unreadable(old); err != nil {
 		t.Errorf("version 1 is in use: %v", err)
 	}
 	s := openTestLog(t, t.TempDir())
 	logs := entriesOfVersion1(1, 30)
 	logs[9].Data = inVersion(2, logs[9].Data)
 	mustStore(t, s, logs)
-	n.replica.logs = s
-	if err := n.formats.unreadable(old); err == nil {
+	n.replica.Logs = s
+	if err := n.formats.Unreadable(old); err == nil {
 		t.Error("the log holds version 2, from before this node led")
 	}
 	if err := s.DeleteRange(1, 9); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.formats.unreadable(old); err == nil {
+	if err := n.formats.Unreadable(old); err == nil {
 		t.Error("the log still holds version 2")
 	}
 	if err := s.DeleteRange(10, 10); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.formats.unreadable(old); err != nil {
+	if err := n.formats.Unreadable(old); err != nil {
 		t.Errorf("the log holds nothing of version 2 any more: %v", err)
 	}
 	l := *logs[20]
@@ -386,7 +389,7 @@ func TestNodeThatDoesNotReadWhatIsInUseCannotJoin(t *testing.T) {
 	if err := errors.Join(s.DeleteRange(30, 31), s.StoreLogs(entriesOfVersion1(30, 40)), s.DeleteRange(11, 29)); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.formats.unreadable(old); err != nil {
+	if err := n.formats.Unreadable(old); err != nil {
 		t.Errorf("the entry of version 2 was taken back, and others came in its place: %v", err)
 	}
 	if err := s.DeleteRange(30, 40); err != nil {

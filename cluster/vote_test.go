@@ -5,9 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"limitd/cluster/internal/logstore"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/transport"
 )
 
 // restartedVoters returns two restarted members that never start an election.
@@ -21,14 +22,14 @@ func restartedVoters(t *testing.T, store string, prepare func(voter *Node, candi
 	if err != nil {
 		t.Fatal(err)
 	}
-	prepare(n, candidate.cfg.self().Peer)
+	prepare(n, candidate.self().Peer)
 	n.Close()
 	for _, tn := range c.nodes {
 		tn.cfg.Heartbeat, tn.cfg.Election, tn.cfg.DiskStall = time.Minute, time.Minute, time.Hour
 		c.start(tn)
 	}
 	eventually(t, "the voter to accept Raft connections", func() bool {
-		conn, err := candidate.peers.port.StreamLayer().Dial(raft.ServerAddress(voter.cfg.self().Peer), testPatience)
+		conn, err := candidate.peers.Port.StreamLayer().Dial(raft.ServerAddress(voter.self().Peer), testPatience)
 		return err == nil && conn.Close() == nil
 	})
 	return voter, candidate
@@ -36,9 +37,9 @@ func restartedVoters(t *testing.T, store string, prepare func(voter *Node, candi
 
 func granted(t *testing.T, voter, candidate *testNode, req raft.RequestVoteRequest) bool {
 	t.Helper()
-	req.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate.replica.raftID), Addr: []byte(candidate.cfg.self().Peer)}
+	req.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate.replica.RaftID), Addr: []byte(candidate.self().Peer)}
 	var resp raft.RequestVoteResponse
-	if err := candidate.replica.trans.RequestVote(voter.replica.serverID(), raft.ServerAddress(voter.cfg.self().Peer), &req, &resp); err != nil && err.Error() != errVoteHeld.Error() {
+	if err := candidate.replica.Transport.RequestVote(voter.replica.ServerID(), raft.ServerAddress(voter.self().Peer), &req, &resp); err != nil && err.Error() != transport.ErrVoteHeld.Error() {
 		t.Fatal(err)
 	}
 	return resp.Granted
@@ -50,10 +51,10 @@ func TestTornVoteOnDiskElectsNoStaleCandidate(t *testing.T) {
 		for _, store := range LogStores {
 			voter, candidate := restartedVoters(t, store, func(n *Node, candidate string) {
 				key := []byte("LastVoteTerm")
-				n.replica.logs.SetUint64([]byte("CurrentTerm"), 1000)
-				n.replica.logs.SetUint64(key, 999)
-				n.replica.logs.Set([]byte("LastVoteCand"), []byte(candidate))
-				if err := n.replica.logs.Backend.SetValues(logstore.Values{"LastVoteTerm": binary.BigEndian.AppendUint64(nil, 1000)}); err != nil {
+				n.replica.Logs.SetUint64([]byte("CurrentTerm"), 1000)
+				n.replica.Logs.SetUint64(key, 999)
+				n.replica.Logs.Set([]byte("LastVoteCand"), []byte(candidate))
+				if err := n.replica.Logs.Backend.SetValues(logstore.Values{"LastVoteTerm": binary.BigEndian.AppendUint64(nil, 1000)}); err != nil {
 					t.Fatal(err)
 				}
 			})

@@ -1,0 +1,78 @@
+package failover
+
+import (
+	"sync/atomic"
+	"time"
+
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/lease"
+	"limitd/cluster/internal/peerview"
+	"limitd/cluster/internal/replica"
+)
+
+// outage measures for how long this node has had no leader that could decide its calls. Raft's view
+// is not enough for that: it keeps a leader that cannot be dialled, or whose disk hangs with its own.
+//
+// Times are those of clock.Awake, so that a pause of this process is no outage.
+type outage struct {
+	*env.Env
+	peers    *peerview.View
+	lead     *replica.LeaderState
+	lease    *lease.Lease
+	failover *Elections
+	detector *Detector
+
+	began      atomic.Pointer[int64] // nil: the latest check has found a leader
+	unanswered atomic.Int32          // polls of the leader, in a row
+}
+
+// Leaderless returns for how long this node has had no leader that could decide its calls, or 0.
+func (m *Monitor) Leaderless() time.Duration {
+	began := m.outage.began.Load()
+	if began == nil || m.outage.hasLeader() { // the end of an outage does not wait for a check
+		return 0
+	}
+	return time.Duration(m.Awake.Ran() - *began)
+}
+
+func (o *outage) check() {
+	// When Raft's requests stop, only a poll tells whether the leader still decides. If its disk
+	// hangs, it gives up within a heartbeat timeout.
+	quiet := time.Duration(o.Clock.Boot() - o.lease.LastHeard())
+	if quiet > o.Cfg.Heartbeat/4 && quiet < o.Cfg.Heartbeat*5/4 && o.began.Load() == nil && !o.lead.Leading() {
+		o.detector.askForPoll()
+	}
+	if o.hasLeader() {
+		o.began.Store(nil)
+	} else if o.began.Load() == nil {
+		o.began.Store(new(o.Awake.Ran()))
+	}
+}
+
+func (o *outage) hasLeader() bool {
+	leader, _ := o.peers.RemoteLeader()
+	if leader == "" {
+		return o.lead.Leading()
+	}
+	if o.failover.LeaderSilent() {
+		return false
+	}
+	if o.unanswered.Load() >= 2 {
+		return false // it answers no poll, so it would answer no call
+	}
+	now, heard := o.Clock.Boot(), o.lease.LastHeard()
+	// No Raft requests arrive while this node waits for its disk or installs a snapshot. A later poll then decides.
+	if p, ok := o.peers.PolledMember(leader); ok && p.Heard > heard+int64(o.Cfg.Heartbeat/4) {
+		return p.Status.Leads && now-p.Heard < int64(max(o.Cfg.Heartbeat, 3*env.CheckEvery/2))
+	}
+	return now-heard < int64(o.Cfg.Heartbeat)
+}
+
+// NoteLeaderPoll records whether the leader has answered a poll.
+func (m *Monitor) NoteLeaderPoll(answered bool) {
+	if answered {
+		m.outage.unanswered.Store(0)
+	} else {
+		m.outage.unanswered.Add(1)
+	}
+}

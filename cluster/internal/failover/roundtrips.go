@@ -1,0 +1,172 @@
+package failover
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/peerview"
+	"limitd/cluster/internal/replica"
+)
+
+const (
+	// These two apply to a silence timeout up to usualSilence, and grow in proportion to a longer one.
+	pingEvery = 100 * time.Millisecond
+	slowTrip  = 20 * time.Millisecond // a call is delayed several times on its way, and a ping only once
+
+	usualSilence   = 300 * time.Millisecond
+	pingsPerPeriod = 10
+	periods        = 5
+	lostPings      = 5 // in a row, after which the leader counts as undialable
+)
+
+// roundTrips lets a voter ping its leader, to notice one that answers late or not at all although
+// Raft works. The voter only reports that in its status; the leader decides whether to hand over.
+type roundTrips struct {
+	*env.Env
+	replica  *replica.Replica
+	peers    *peerview.View
+	detector *Detector
+
+	mu     sync.Mutex
+	leader raft.ServerID // "": nobody is pinged
+	addr   string
+	trips  map[raft.ServerID]*trips // since this node has followed that leader
+}
+
+// trips are the latest pings to one voter.
+type trips struct {
+	took       []time.Duration // the newest is last
+	answered   bool            // any ping
+	unanswered int             // pings sent since the latest answer
+	reportFor  int             // pings for which it is still reported as slow
+}
+
+func (t *trips) add(took time.Duration) {
+	t.took = append(t.took, took)
+	if len(t.took) > periods*pingsPerPeriod {
+		t.took = t.took[1:]
+	}
+}
+
+func (t *trips) mean() (sum time.Duration) {
+	for _, took := range t.took {
+		sum += took
+	}
+	return sum / time.Duration(max(len(t.took), 1))
+}
+
+// oftenLate reports whether some ping has exceeded the limit in most periods, by enough to raise the
+// mean. So neither a single pause nor slight jitter counts, but regular pauses and packet loss do.
+func (t *trips) oftenLate(limit time.Duration) bool {
+	late := 0
+	for period := range slices.Chunk(t.took, pingsPerPeriod) {
+		if slices.Max(period) > limit {
+			late++
+		}
+	}
+	return late > periods/2 && t.mean() > limit/4
+}
+
+// lost reports whether the answers have stopped. If there never was one, all new connections may be
+// failing, as with expired certificates, and another leader would be no better.
+func (t *trips) lost() bool { return t.answered && t.unanswered > lostPings }
+
+func (rt *roundTrips) scaled(d time.Duration) time.Duration {
+	return max(d, time.Duration(float64(d)*float64(rt.Cfg.SilenceTimeout)/float64(usualSilence)))
+}
+
+// measure pings the leader. After a slow answer it pings the other voters too, for comparison.
+func (rt *roundTrips) measure() {
+	leader, addr := rt.peers.Leader()
+	if leader == rt.replica.ServerID() || !rt.replica.Votes() || !rt.detector.Enabled(leader) {
+		leader = ""
+	}
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	if leader != rt.leader {
+		if rt.leader != "" && rt.trips[rt.leader].lost() {
+			rt.peers.Port.Abandon(rt.addr) // so that the calls that wait for it go to its successor
+		}
+		rt.leader, rt.trips = leader, map[raft.ServerID]*trips{}
+	}
+	if leader == "" {
+		return
+	}
+	rt.addr = addr
+	rt.ping(leader, addr)
+	rt.judge(rt.trips[leader])
+	compare := slices.ContainsFunc(rt.trips[leader].took, func(d time.Duration) bool { return d > rt.scaled(slowTrip) })
+	for _, s := range replica.Voters(rt.replica.Configuration().Servers) {
+		switch {
+		case s.ID == leader, s.ID == rt.replica.ServerID():
+		case compare:
+			rt.ping(s.ID, rt.replica.AddressOf(s))
+		default:
+			delete(rt.trips, s.ID)
+		}
+	}
+}
+
+// ping does not wait for the answer, so a long delay gets as many pings as it would get calls. It needs rt.mu.
+func (rt *roundTrips) ping(id raft.ServerID, addr string) {
+	if rt.trips[id] == nil {
+		rt.trips[id] = new(trips)
+	}
+	t := rt.trips[id]
+	t.unanswered++
+	rt.Life.Go(func() {
+		sent, timeout := rt.Clock.Boot(), rt.detector.pingTimeout()
+		ok := rt.peers.Port.Ping(addr, timeout)
+		rt.mu.Lock()
+		defer rt.mu.Unlock()
+		if ok {
+			t.answered, t.unanswered = true, 0
+			t.add(time.Duration(rt.Clock.Boot() - sent))
+		} else if t.answered {
+			t.add(timeout)
+		}
+	})
+}
+
+// lostLeader returns the leader's Raft ID if it has stopped answering pings, and otherwise "".
+func (rt *roundTrips) lostLeader() string {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	if rt.leader == "" || !rt.trips[rt.leader].lost() {
+		return ""
+	}
+	return string(rt.leader)
+}
+
+// slowLeader returns the leader's Raft ID if it has lately answered much more slowly than a majority, and otherwise "".
+func (rt *roundTrips) slowLeader() string {
+	rt.mu.Lock()
+	defer rt.mu.Unlock()
+	if rt.leader == "" || rt.trips[rt.leader].reportFor == 0 {
+		return ""
+	}
+	return string(rt.leader)
+}
+
+// judge runs after each ping to the leader. Packet loss shows at different moments on each follower, and
+// the leader needs their reports together, so a report lasts for some more pings. It needs rt.mu.
+func (rt *roundTrips) judge(leader *trips) {
+	leader.reportFor = max(0, leader.reportFor-1)
+	if !leader.oftenLate(rt.scaled(slowTrip)) {
+		return
+	}
+	faster := 1 // this node
+	for _, t := range rt.trips {
+		enough := len(t.took) >= (periods-1)*pingsPerPeriod // a few pings may be quick by chance
+		if enough && t.mean()*slowFactor < leader.mean() {
+			faster++
+		}
+	}
+	if faster > rt.replica.Voters()/2 {
+		leader.reportFor = 3 * pingsPerPeriod
+	}
+}

@@ -1,0 +1,78 @@
+package membership
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/env"
+	"limitd/cluster/internal/peerview"
+	"limitd/cluster/internal/votes"
+)
+
+// ShrinkTime is the end of Config.StopTimeout, in which the leader may demote voters that no spare replaces.
+// It allows for polls that wait for a dead machine, and for a transfer.
+const ShrinkTime = 8 * time.Second
+
+// Retire marks this node as stopping, and waits for up to Config.StopTimeout until the quorum does not need it.
+func (ms *Manager) Retire() {
+	ms.retiring.Store(true)
+	if !ms.InPool() {
+		return
+	}
+	ms.Log.Info("waiting for the votes of stopping nodes to move to spares", "at_most", ms.Cfg.StopTimeout)
+	deadline := time.Now().Add(ms.Cfg.StopTimeout)
+	// The first pause lets a promotion that is under way finish, and other nodes get their signals.
+	for pause := env.CheckEvery; ms.Life.Sleep(pause); pause = pollEvery {
+		if ms.Life.IsHalted() || ms.removed.reason() != nil || !ms.InPool() || ms.mayStop() {
+			return
+		}
+		// A listed node returns with its disk, so its cluster keeps all voters and waits for it.
+		ms.overdue.Store(ms.Cfg.Discover != nil && time.Until(deadline) < ShrinkTime)
+		if time.Now().After(deadline) {
+			ms.Log.Warn("the votes did not move to spares in time; stopping anyway", "waited", ms.Cfg.StopTimeout, "raise", "--stop-timeout")
+			return
+		}
+	}
+}
+
+// mayStop asks all members anew. Each node reports that it is stopping before it asks, so of two
+// that stop together, at least one knows of the other.
+func (ms *Manager) mayStop() bool {
+	config, _ := ms.replica.NewestConfiguration()
+	var addrs []string
+	for _, s := range config.Servers {
+		addrs = append(addrs, ms.replica.AddressOf(s))
+	}
+	answered := map[string]*peerview.Status{ms.Self().Peer: new(ms.node.OwnStatus())}
+	ms.peers.AskAll(addrs, answered)
+
+	settled := false
+	statuses := map[string]*peerview.Status{}
+	for _, s := range answered {
+		if s == nil {
+			continue
+		}
+		statuses[s.RaftID] = s
+		if s.Leads && s.ConfigCommitted && s.ConfigIndex == config.Index {
+			settled = true
+		}
+	}
+	if now, _ := ms.replica.NewestConfiguration(); !settled || now.Index != config.Index {
+		return false
+	}
+	var members []votes.Member
+	for _, s := range config.Servers {
+		spare := ms.replica.IsSpare(s)
+		if s.Suffrage != raft.Voter && !spare {
+			continue
+		}
+		status, reachable := statuses[string(s.ID)]
+		if reachable && !spare && !status.Stopping {
+			reachable = status.Current // a voter that answers may still be unable to replicate
+		}
+		members = append(members, votes.Member{Voter: !spare, Reachable: reachable, Stopping: reachable && status.Stopping})
+	}
+	return votes.MayStop(cmp.Or(ms.replica.Pool().Voters, ms.Cfg.Voters), members)
+}
