@@ -14,7 +14,7 @@ type passed struct{ at, units, release int64 }
 // admissions are those of a random sequence of weighted calls without refunds. The
 // numbers are small enough for the sums of these tests to fit.
 func admissions(t *rapid.T, s shape, n numbers) (all []passed) {
-	l := mustParseExpr(t, s.expr(n))
+	l := mustParse(t, s.expr(n))
 	var (
 		r    record
 		now  = rapid.Int64Range(0, 41e17).Draw(t, "start")
@@ -126,7 +126,7 @@ func TestNoAnswerDependsOnTheDate(t *testing.T) {
 			rapid.Check(t, func(t *rapid.T) {
 				s := drawShape(t, algorithm)
 				n := s.drawNumbers(t)
-				l := mustParseExpr(t, s.expr(n))
+				l := mustParse(t, s.expr(n))
 				now, shift := int64(0), rapid.Int64Range(0, 1<<60).Draw(t, "shift")
 				if s.gcra() == 0 {
 					shift -= shift % s.unitTime()
@@ -165,7 +165,7 @@ func TestAnswersScaleWithTime(t *testing.T) {
 				k := rapid.Int64Range(2, 1000).Draw(t, "k")
 				slow := s
 				slow.period *= k
-				l, m := mustParseExpr(t, s.expr(n)), mustParseExpr(t, slow.expr(n))
+				l, m := mustParse(t, s.expr(n)), mustParse(t, slow.expr(n))
 				now := int64(0)
 				var here, there record
 				var said algo.Verdict

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"limitd/algo"
 )
 
@@ -36,7 +38,7 @@ func (k *keyed) call(l algo.Limit, now, offset, cost int64) algo.Verdict {
 	return v
 }
 
-func mustParse(t testing.TB, expr string) algo.Limit {
+func mustParse(t rapid.TB, expr string) algo.Limit {
 	t.Helper()
 	l, err := algo.Parse(expr)
 	if err != nil {

@@ -39,7 +39,7 @@ func TestIdentIsAlgorithmAndPeriod(t *testing.T) {
 		} else {
 			b.period = 0
 		}
-		l, m := mustParseExpr(t, a.expr(a.drawNumbers(t))), mustParseExpr(t, b.expr(b.drawNumbers(t)))
+		l, m := mustParse(t, a.expr(a.drawNumbers(t))), mustParse(t, b.expr(b.drawNumbers(t)))
 		if same := bytes.Equal(l.Ident(), m.Ident()); same != (a == b) {
 			t.Fatalf("%s and %s: the same record: %v", l, m, same)
 		}

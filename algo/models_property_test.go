@@ -95,7 +95,7 @@ func checkSequence(t *rapid.T, algorithm string, cost func(t *rapid.T, capacity 
 			offset += moved
 			key.move(moved)
 		}
-		l := mustParseExpr(t, s.expr(ns[i]))
+		l := mustParse(t, s.expr(ns[i]))
 		cost := cost(t, s.capacity(ns[i]))
 		r := key.of(l)
 		state := r.at(now)
@@ -114,15 +114,6 @@ func checkSequence(t *rapid.T, algorithm string, cost func(t *rapid.T, capacity 
 		checkMoments(t, l, r, v, now, offset, cost, faster)
 		said = v
 	}
-}
-
-func mustParseExpr(t *rapid.T, expr string) algo.Limit {
-	t.Helper()
-	l, err := algo.Parse(expr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return l
 }
 
 // move is what a change of the calendar's offset has to do to calendar records.

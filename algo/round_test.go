@@ -60,7 +60,7 @@ func TestSlidingAdmitsSteadyCallersBelowItsSustainedRate(t *testing.T) {
 		step := ms*1e6/rate + rapid.Int64Range(1, ms*1e6).Draw(t, "slack")
 		start := rapid.Int64Range(0, 2e18).Draw(t, "start")
 		for _, text := range []string{fmt.Sprintf("sliding:%d/%dms,round=down", rate, ms), fmt.Sprintf("sliding:%d/%dms", rate+1, ms)} {
-			if got := admitEvenly(mustParseExpr(t, text), &record{}, start, step, 300); got != 300 {
+			if got := admitEvenly(mustParse(t, text), &record{}, start, step, 300); got != 300 {
 				t.Fatalf("%s admits %d of 300", text, got)
 			}
 		}
@@ -83,7 +83,7 @@ func TestBothRoundingsOnOneRecordMatchTheModel(t *testing.T) {
 			}
 			round := rapid.SampledFrom([]string{"down", "down", "up"}).Draw(t, "round")
 			m.RoundDown = round == "down"
-			l := mustParseExpr(t, s.expr(n)+",round="+round)
+			l := mustParse(t, s.expr(n)+",round="+round)
 			now += drawAnyPause(t, s.unitTime(), last, now)
 			cost := drawAnyCost(t, n.limit)
 			v, e := l.Decide(r.at(now), now, 0, cost, nil)

@@ -15,17 +15,18 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/testutil/nettest"
 )
 
 // failingNode answers every command of limitd with an error. With reply "", it answers
 // nothing at all, like a process that is stopped.
 func failingNode(t *testing.T, reply string) string {
 	if reply == "" {
-		ln := must(net.Listen("tcp", "127.0.0.1:0"))
-		t.Cleanup(func() { ln.Close() })
+		ln := nettest.Listen(t)
 		return ln.Addr().String()
 	}
-	return serveRESP(t, func(_ net.Conn, args []string) string {
+	return nettest.StartRESP(t, func(_ net.Conn, args []string) string {
 		if strings.HasPrefix(args[0], "RL.") {
 			return "-" + reply + "\r\n"
 		}
@@ -61,8 +62,7 @@ func TestFailOpenCoversEveryUndecidedCall(t *testing.T) {
 }
 
 func TestTheCallersOwnDeadlineIsNoOutage(t *testing.T) {
-	silent := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer silent.Close()
+	silent := nettest.Listen(t)
 	c := must(New(Options{Addrs: []string{silent.Addr().String()}, Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Minute}))
 	defer c.Close()
 	for _, q := range []Request{{Key: "k", Limit: "5/1m"}, {Key: "k", Limit: "5/1m", Lease: true}} {

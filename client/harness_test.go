@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/client/internal/testserver"
+	"limitd/internal/testutil/testenv"
 )
 
 // rig is a client of the real limiter, which runs in a child process. Sleeping moves the clock of both.
@@ -24,24 +24,12 @@ type rig struct {
 	lose    atomic.Bool // break the connection instead of sending the next decision
 }
 
-type lossyConn struct {
-	net.Conn
-	lose *atomic.Bool
-}
-
 func (r *rig) Accept() (net.Conn, error) {
 	conn, err := r.Listener.Accept()
-	return lossyConn{conn, &r.lose}, err
+	return testserver.LossyConn{Conn: conn, Lose: &r.lose}, err
 }
 
 func (r *rig) Close() error { return r.Listener.Close() }
-
-func (c lossyConn) Write(p []byte) (int, error) {
-	if _, first, _ := bytes.Cut(p, []byte("\n")); bytes.HasPrefix(first, []byte(":")) && c.lose.Swap(false) {
-		c.Close()
-	}
-	return c.Conn.Write(p)
-}
 
 func newRig(t *testing.T, o Options) *rig { return newRigWith(t, o, testserver.Config{}) }
 
@@ -136,11 +124,7 @@ func denial(t *testing.T, err error) Decision {
 
 func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the condition never held")
-		}
-	}
+	testenv.Poller(time.Minute, 5*time.Millisecond)(t, "the condition", ok)
 }
 
 func commitStats(c *Client) Stats {

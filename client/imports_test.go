@@ -10,7 +10,7 @@ import (
 // `go mod tidy` fetches the dependencies of an imported package's tests, so a test that imported
 // the server would add Raft and Lua to every user's module.
 func TestTheClientHasNoServerDependency(t *testing.T) {
-	const helper = "limitd/client/internal/testserver"
+	helpers := []string{"limitd/client/internal/testserver", "limitd/internal/testutil/nettest", "limitd/internal/testutil/testenv"}
 	pkg := must(build.ImportDir(".", 0))
 	check := func(who string, imports []string, allowed ...string) {
 		for _, path := range imports {
@@ -22,6 +22,8 @@ func TestTheClientHasNoServerDependency(t *testing.T) {
 		}
 	}
 	check("the client", pkg.Imports)
-	check("a test of the client", slices.Concat(pkg.TestImports, pkg.XTestImports), "limitd/client", helper)
-	check(helper, must(build.ImportDir("internal/testserver", 0)).Imports)
+	check("a test of the client", slices.Concat(pkg.TestImports, pkg.XTestImports), append(helpers, "limitd/client")...)
+	for _, helper := range helpers {
+		check(helper, must(build.ImportDir(".."+strings.TrimPrefix(helper, "limitd"), 0)).Imports, helpers...)
+	}
 }

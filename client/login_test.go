@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/nettest"
 )
 
 // The node answers PING, and gives its verdict only when the call has run out of patience.
@@ -28,8 +30,7 @@ func takeError(ctx context.Context, c *Client, q Request) error {
 
 func TestASlowRefusalIsNoOutage(t *testing.T) {
 	t.Parallel()
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer ln.Close()
+	ln := nettest.Listen(t)
 	verdict := make(chan struct{})
 	go func() {
 		conn := must(ln.Accept())
@@ -59,8 +60,7 @@ func TestASlowRefusalIsNoOutage(t *testing.T) {
 
 func TestASlowFirstContactIsNoOutage(t *testing.T) {
 	t.Parallel()
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer ln.Close()
+	ln := nettest.Listen(t)
 	c := must(New(Options{Addrs: []string{"127.0.0.1:0", ln.Addr().String()}, Password: "stale", Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Millisecond}))
 	defer c.Close()
 	ctx, tested := context.WithCancel(t.Context())
@@ -86,8 +86,7 @@ func TestASlowFirstHandshakeIsNoOutage(t *testing.T) {
 	demanding := web.TLS.Clone()
 	demanding.ClientAuth = tls.RequireAnyClientCert
 	for _, config := range []*tls.Config{{}, web.Client().Transport.(*http.Transport).TLSClientConfig} { // either side refuses
-		ln := must(net.Listen("tcp", "127.0.0.1:0"))
-		defer ln.Close()
+		ln := nettest.Listen(t)
 		c := must(New(Options{Addrs: []string{ln.Addr().String()}, TLS: config, Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Millisecond}))
 		defer c.Close()
 		ctx, tested := context.WithCancel(t.Context())
@@ -116,7 +115,7 @@ func (w slowWriter) Write(b []byte) (int, error) {
 func TestARefusalLastsUntilALoginSucceeds(t *testing.T) {
 	t.Parallel()
 	var accepts atomic.Bool
-	addr := serveRESP(t, func(_ net.Conn, args []string) string {
+	addr := nettest.StartRESP(t, func(_ net.Conn, args []string) string {
 		switch name := strings.ToUpper(args[0]); {
 		case name == "PING" || name == "AUTH" && accepts.Load():
 			return "+OK\r\n"
@@ -141,7 +140,7 @@ func TestARefusalLastsUntilALoginSucceeds(t *testing.T) {
 func TestAnOlderNodeIsAskedWithoutNewOptions(t *testing.T) {
 	t.Parallel()
 	var refused atomic.Int32
-	addr := serveRESP(t, func(_ net.Conn, args []string) string {
+	addr := nettest.StartRESP(t, func(_ net.Conn, args []string) string {
 		switch {
 		case slices.Contains(args, "WITHHEADERS"), slices.Contains(args, "NEWID"):
 			refused.Add(1)
@@ -167,7 +166,7 @@ func TestAnOlderNodeIsAskedWithoutNewOptions(t *testing.T) {
 
 func TestPlaintextAgainstATLSPortIsNoOutage(t *testing.T) {
 	t.Parallel()
-	addr := serveRESP(t, func(conn net.Conn, _ []string) string {
+	addr := nettest.StartRESP(t, func(conn net.Conn, _ []string) string {
 		io.WriteString(conn, "-ERR this port requires TLS\r\n")
 		conn.Close()
 		return ""

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/testutil/nettest"
 )
 
 // fakeNode admits every call, and reports the view of the cluster that a test gives it.
@@ -32,7 +34,7 @@ func newFakeNode(t *testing.T, id string) *fakeNode {
 		gate.RLock()
 		defer gate.RUnlock()
 	}
-	n.addr = serveRESP(t, func(_ net.Conn, args []string) string {
+	n.addr = nettest.StartRESP(t, func(_ net.Conn, args []string) string {
 		switch strings.ToUpper(args[0]) {
 		case "INFO":
 			pass(&n.every)

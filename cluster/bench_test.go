@@ -2,31 +2,19 @@ package cluster
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"limitd/fsm"
-	"limitd/proc/ports"
+	"limitd/internal/testutil/clitest"
 )
-
-// tcpAddr is a loopback address that nobody else gets until the benchmark ends.
-func tcpAddr(b *testing.B) string {
-	b.Helper()
-	r, err := ports.Reserve(ports.Loopback, 0)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(r.Close)
-	return fmt.Sprintf("127.0.0.1:%d", r.Port)
-}
 
 // overTCP puts a node on the machine's network. The nodes of a testCluster share their Members.
 func overTCP(b *testing.B) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Network = nil
-		cfg.Members[slices.Index(cfg.Members, advice(*cfg).self())].Peer = tcpAddr(b)
+		cfg.Members[slices.Index(cfg.Members, advice(*cfg).self())].Peer = clitest.FreeAddress(b)
 	}
 }
 

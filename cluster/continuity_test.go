@@ -18,6 +18,8 @@ import (
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 	"limitd/internal/base/osutil"
+	"limitd/internal/testutil/loadgen"
+	"limitd/internal/testutil/testenv"
 	"limitd/snapshot"
 )
 
@@ -140,31 +142,22 @@ func TestStatusWhileADamagedSnapshotIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		tn.Node = n
-		asking, stop := make(chan struct{}), make(chan struct{})
-		go func() {
-			defer close(asking)
-			for i := 1; ; i++ {
-				select {
-				case <-stop:
-					return
-				default:
-				}
-				if n.ownStatus().Empty {
-					t.Error("a node with a log says that it is empty")
-					return
-				}
-				if i%1000 == 0 {
-					time.Sleep(time.Millisecond) // lets virtual time pass
-				}
-				runtime.Gosched()
+		var asking loadgen.Group
+		asking.Loop(0, func(i int) {
+			if n.ownStatus().Empty {
+				t.Error("a node with a log says that it is empty")
+				asking.Cancel()
 			}
-		}()
+			if i%1000 == 999 {
+				time.Sleep(time.Millisecond) // lets virtual time pass
+			}
+			runtime.Gosched()
+		})
 		if err := n.Start(); err != nil {
 			t.Fatal(err)
 		}
 		c.leader()
-		close(stop)
-		<-asking
+		asking.Stop()
 	})
 }
 
@@ -368,9 +361,11 @@ func TestFirstStartThatWasKilled(t *testing.T) {
 		return logstore.Init(dir, testStore())
 	}
 	for name, leave := range map[string]func(t *testing.T, dir string){
-		"with an empty log file":                 func(t *testing.T, dir string) { write(t, logstore.Path(dir, StoreBolt), "") },
-		"in the middle of the log's first write": func(t *testing.T, dir string) { write(t, logstore.Path(dir, testStore())+".new", "half a page") },
-		"before the log":                         func(t *testing.T, dir string) { create(dir); os.RemoveAll(logstore.Path(dir, testStore())) },
+		"with an empty log file": func(t *testing.T, dir string) { testenv.WriteFile(t, logstore.Path(dir, StoreBolt), "") },
+		"in the middle of the log's first write": func(t *testing.T, dir string) {
+			testenv.WriteFile(t, logstore.Path(dir, testStore())+".new", "half a page")
+		},
+		"before the log": func(t *testing.T, dir string) { create(dir); os.RemoveAll(logstore.Path(dir, testStore())) },
 		"before the identity": func(t *testing.T, dir string) {
 			if err := create(dir); err != nil {
 				t.Fatal(err)
@@ -380,7 +375,7 @@ func TestFirstStartThatWasKilled(t *testing.T) {
 			if err := create(dir); err != nil {
 				t.Fatal(err)
 			}
-			write(t, filepath.Join(dir, datadir.IdentityFile+".tmp"), "limitd")
+			testenv.WriteFile(t, filepath.Join(dir, datadir.IdentityFile+".tmp"), "limitd")
 		},
 		"before the snapshot file": func(t *testing.T, dir string) {
 			if err := create(dir); err != nil {
@@ -400,12 +395,5 @@ func TestFirstStartThatWasKilled(t *testing.T) {
 			c.start(c.nodes[0])
 			put(t, c.leader(), "a")
 		})
-	}
-}
-
-func write(t *testing.T, path, content string) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
 	}
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 )
 
 // held is what a node holds: Go's heap after a collection, and its files up to the
@@ -26,13 +26,13 @@ func (tn *testNode) held(t *testing.T) held {
 	runtime.GC() // what the first one let go of by finalizers
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return held{int64(m.HeapAlloc), tn.logSize(t), highWater(t, tn.replica.Snapshots().Path())}
+	return held{int64(m.HeapAlloc), tn.logSize(t), testenv.BoltSize(t, tn.replica.Snapshots().Path())}
 }
 
 func (tn *testNode) logSize(t *testing.T) (size int64) {
 	path := logstore.Path(tn.cfg.DataDir, tn.cfg.LogStore)
 	if tn.cfg.LogStore == StoreBolt {
-		return highWater(t, path)
+		return testenv.BoltSize(t, path)
 	}
 	for name := range dirContents(t, path) {
 		fi, err := os.Stat(filepath.Join(path, name))
@@ -42,29 +42,6 @@ func (tn *testNode) logSize(t *testing.T) (size int64) {
 		size += fi.Size()
 	}
 	return size
-}
-
-// highWater is the end of the last page that a bbolt file has in use, by the newer
-// one of its meta pages.
-func highWater(t *testing.T, path string) int64 {
-	t.Helper()
-	file, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	var pages, newest uint64
-	for i := range int64(2) {
-		var meta [16 + 64]byte
-		if _, err := file.ReadAt(meta[:], i*int64(os.Getpagesize())); err != nil {
-			t.Fatal(err)
-		}
-		ne := binary.NativeEndian
-		if txid := ne.Uint64(meta[16+48:]); i == 0 || txid > newest {
-			newest, pages = txid, ne.Uint64(meta[16+40:])
-		}
-	}
-	return int64(pages) * int64(os.Getpagesize())
 }
 
 // A node that has run for a day holds what it held after six hours, when its log had

@@ -23,8 +23,8 @@
 //   - env and reconfig: what all parts share.
 //
 // The others provide cluster time, the clocks, the peer port, the data directory, the log store, the
-// choice of voters and offline recovery. The node's own watchdogs (health.go) and its snapshot schedule
-// (compactor.go) stay here, because only the node's loops call them, and those need most of their methods.
+// choice of voters and offline recovery. Two parts stay here: the watchdogs (health.go) and the snapshot
+// schedule (compactor.go). The node's loops call each of their steps, so a border would export most of them.
 //
 // # Cluster time
 //
@@ -79,7 +79,7 @@
 //   - Only a leadership transfer starts an election before the heartbeat timeout. We
 //     imitate one, so voters do not protect the old leader's lease (internal/lease/exclusive.go).
 //   - A new leader may not have applied earlier entries. It decides only after a
-//     barrier and a first batch in the same term (internal/replica/leader.go).
+//     barrier and a first batch in the same term (internal/leadership/takeover.go).
 //   - Raft's leadership transfer rejects writes for as long as the successor hangs, or
 //     until a restart. We pause writes and send TimeoutNow ourselves (internal/leadership/transfer.go).
 //   - TimeoutNow has no term. We add one, and refuse late requests (internal/leadership/transfer_order.go).

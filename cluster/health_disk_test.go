@@ -1,13 +1,10 @@
 package cluster
 
 import (
-	"bytes"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,6 +13,7 @@ import (
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
+	"limitd/internal/testutil/diskfault"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -58,35 +56,13 @@ func TestVotersThatDoNotAnswerCountAsLostWithThoseThatFillUp(t *testing.T) {
 	})
 }
 
-// smallDisk mounts a file system of size bytes. That needs root.
-func smallDisk(t testing.TB, size int) string {
-	t.Helper()
-	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", size)); err != nil {
-		testenv.Missing(t, "needs root to mount a file system: %v", err)
-	}
-	t.Cleanup(func() { unix.Unmount(dir, unix.MNT_DETACH) })
-	return dir
-}
-
 // logged is what a node logged.
-type logged struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *logged) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
+type logged struct{ testenv.Output }
 
 // line says whether one line has all the words.
 func (l *logged) line(words ...string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 lines:
-	for line := range strings.Lines(l.b.String()) {
+	for line := range strings.Lines(l.String()) {
 		for _, w := range words {
 			if !strings.Contains(line, w) {
 				continue lines
@@ -105,7 +81,7 @@ func TestInstallOnAFullDiskSucceedsWhenThereIsRoom(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) { cfg.TrailingBytes = 1 })
 		victim := c.nodes[2]
 		victim.cfg.LogStore = StoreBolt // the other one needs room at each start
-		victim.cfg.DataDir = smallDisk(t, 32<<20)
+		victim.cfg.DataDir = diskfault.Small(t, 32<<20)
 		var said logged
 		victim.cfg.Logger = slog.New(slog.NewTextHandler(&said, nil))
 		for _, n := range c.nodes {

@@ -15,6 +15,7 @@ import (
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 	"limitd/snapshot"
 )
 
@@ -69,7 +70,7 @@ func TestMendingNamesWhatIsThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"limitd-20260101T000000Z-900.snapshot", "limitd-20260301T000000Z-5.snapshot", "limitd-20260301T000000Z-5.snapshot.tmp"} {
-		write(t, filepath.Join(dir, backupsDir, name), "")
+		testenv.WriteFile(t, filepath.Join(dir, backupsDir, name), "")
 	}
 	if err := os.Mkdir(dir+".damaged-1", 0o700); err != nil {
 		t.Fatal(err)

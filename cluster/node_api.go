@@ -16,7 +16,7 @@ import (
 // something frees capacity, such as a reset through another node. The lease ensures that this node
 // misses such a change for less than two heartbeat timeouts. Reads also need [Node.ConfirmLeader].
 //
-// The package comment says when a node has the lease. For a follower, the commit index must also come
+// Package lease says when a node has the lease. For a follower, the commit index must also come
 // from a leader that knew all that was committed before its term, and the follower must know the
 // cluster time, which it learns from an entry (internal/clustertime).
 //

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/internal/testutil/clitest"
 	"limitd/snapshot"
 )
 
@@ -42,7 +43,7 @@ func savedKeys(b *testing.B, n int) string {
 // A node with a million keys, and a log with batches of 5,000 more.
 func BenchmarkAMillionKeys(b *testing.B) {
 	saved := savedKeys(b, 1_000_000)
-	from := Member{ID: "n1", Peer: tcpAddr(b)}
+	from := Member{ID: "n1", Peer: clitest.FreeAddress(b)}
 	restored := filepath.Join(b.TempDir(), "restored")
 	b.Run("restore", func(b *testing.B) {
 		for range b.N {
@@ -85,7 +86,7 @@ func BenchmarkAMillionKeys(b *testing.B) {
 	})
 	b.Run("recover", func(b *testing.B) {
 		for range b.N {
-			r, err := Recover(restored, Member{ID: "n1", Peer: tcpAddr(b)})
+			r, err := Recover(restored, Member{ID: "n1", Peer: clitest.FreeAddress(b)})
 			if err != nil || r.Records != 1_040_000 {
 				b.Fatalf("%+v, %v", r, err)
 			}

@@ -19,6 +19,7 @@ import (
 	"limitd/cluster/internal/peer"
 	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 	"limitd/snapshot"
 )
 
@@ -27,18 +28,9 @@ func (tn *testNode) member() Member { return tn.self() }
 // dirContents reads all files of a data directory but the locks.
 func dirContents(t testing.TB, dir string) map[string]string {
 	t.Helper()
-	files := map[string]string{}
-	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() || d.Name() == datadir.LockFile || d.Name() == "snapshot.lock" {
-			return err
-		}
-		b, err := os.ReadFile(path)
-		files[strings.TrimPrefix(path, dir+"/")] = string(b)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := testenv.ReadTree(t, dir)
+	delete(files, datadir.LockFile)
+	delete(files, "snapshot.lock")
 	return files
 }
 

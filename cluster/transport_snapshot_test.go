@@ -17,6 +17,8 @@ import (
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/peer"
 	"limitd/fsm"
+	"limitd/internal/testutil/loadgen"
+	"limitd/internal/testutil/testenv"
 )
 
 // installCluster is three nodes that keep as little of the log behind a snapshot as
@@ -57,65 +59,41 @@ func (c *testCluster) tryBatch(n *testNode, batch int) bool {
 
 // patiently is eventually for what waits for several others: a follower that was cut
 // off is tried again after as long as it was away.
-func patiently(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * testPatience); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited %s for %s", 2*testPatience, what)
-		}
-	}
-}
+var patiently = testenv.Poller(2*testPatience, 2*time.Millisecond)
 
 // loadEvery is the pause between two batches of a load. Virtual time passes only in pauses.
 const loadEvery = 2 * time.Millisecond
 
 // load commits batch after batch, each with a key of its own, on whoever leads.
 type load struct {
-	stop, over chan struct{}
-	keys       []string // that took effect
+	loadgen.Group
+	keys []string // that took effect
 }
 
 func (c *testCluster) startLoad() *load {
-	l := &load{stop: make(chan struct{}), over: make(chan struct{})}
-	go func() {
-		defer close(l.over)
-		for i := 0; ; i++ {
-			select {
-			case <-l.stop:
-				return
-			case <-time.After(loadEvery):
+	l := new(load)
+	l.Loop(loadEvery, func(i int) {
+		key := fmt.Sprint("load", i)
+		for _, n := range c.running(nil) {
+			turn, err := n.Begin()
+			if err != nil {
+				continue
 			}
-			key := fmt.Sprint("load", i)
-			for _, n := range c.running(nil) {
-				turn, err := n.Begin()
-				if err != nil {
-					continue
-				}
-				if _, o := n.Commit(putEntry(turn, key)); o == fsm.Applied {
-					l.keys = append(l.keys, key)
-				}
-				break
+			if _, o := n.Commit(putEntry(turn, key)); o == fsm.Applied {
+				l.keys = append(l.keys, key)
 			}
+			break
 		}
-	}()
-	c.t.Cleanup(l.end)
+	})
+	c.t.Cleanup(l.Stop)
 	return l
-}
-
-func (l *load) end() {
-	select {
-	case <-l.stop:
-	default:
-		close(l.stop)
-	}
-	<-l.over
 }
 
 // endAndCheck ends the load: all nodes hold the same then, and all that was
 // acknowledged.
 func (l *load) endAndCheck(c *testCluster) {
 	c.t.Helper()
-	l.end()
+	l.Stop()
 	if len(l.keys) == 0 {
 		c.t.Fatal("the load got nothing through")
 	}

@@ -2,14 +2,13 @@ package fsm
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"runtime"
 	"testing"
 	"time"
 
+	"limitd/internal/testutil/testenv"
 	"limitd/snapshot"
 )
 
@@ -71,29 +70,6 @@ func TestADayOfChurnLeavesMemoryAndFileFlat(t *testing.T) {
 	}
 }
 
-// highWater is the end of the last page that a bbolt file has in use, by the newer
-// one of its meta pages.
-func highWater(t *testing.T, path string) int64 {
-	t.Helper()
-	file, err := os.Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	var pages, newest uint64
-	for i := range int64(2) {
-		var meta [16 + 64]byte
-		if _, err := file.ReadAt(meta[:], i*int64(os.Getpagesize())); err != nil {
-			t.Fatal(err)
-		}
-		ne := binary.NativeEndian
-		if txid := ne.Uint64(meta[16+48:]); i == 0 || txid > newest {
-			newest, pages = txid, ne.Uint64(meta[16+40:])
-		}
-	}
-	return int64(pages) * int64(os.Getpagesize())
-}
-
 func (c *churn) run(t *testing.T) {
 	s := openStore(t, t.TempDir())
 	f := New(s)
@@ -103,7 +79,7 @@ func (c *churn) run(t *testing.T) {
 		runtime.GC() // what the first one let go of by finalizers
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
-		return footprint{f.Table().Bytes(), int64(m.HeapAlloc), highWater(t, s.Path())}
+		return footprint{f.Table().Bytes(), int64(m.HeapAlloc), testenv.BoltSize(t, s.Path())}
 	}
 	var early, late footprint // the most at the ends of hours 2 to 4, and 22 to 24
 	most := func(at *footprint) {

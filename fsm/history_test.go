@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"limitd/internal/testutil/testenv"
 )
 
 var rewrite = flag.Bool("update", false, "write the golden files of a new format version; those of an old one never change")
@@ -165,7 +167,7 @@ func compareHistory(t *testing.T, version int, steps, last []step) {
 			t.Fatal(err)
 		}
 	}
-	if want := readFile(t, path); b.String() != want {
+	if want := testenv.ReadFile(t, path); b.String() != want {
 		t.Errorf("%s has\n%s\nnow it is\n%s", path, want, b.String())
 	}
 	if f.Halted() == nil {
@@ -208,7 +210,7 @@ func TestEntriesOfTheGoldenHistoriesAreReadAgain(t *testing.T) {
 	} {
 		f := New(nil)
 		n := 0
-		for line := range strings.Lines(readFile(t, path)) {
+		for line := range strings.Lines(testenv.ReadFile(t, path)) {
 			var l raft.Log
 			var digits string
 			if _, err := fmt.Sscanf(line, "entry %d %d %s", &l.Index, &l.Term, &digits); err != nil {
@@ -228,13 +230,4 @@ func TestEntriesOfTheGoldenHistoriesAreReadAgain(t *testing.T) {
 			t.Errorf("%s: %d entries, then %+v", path, n, f.State())
 		}
 	}
-}
-
-func readFile(t testing.TB, path string) string {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
 }

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/loadgen"
 )
 
 func key(i int) []byte { return fmt.Appendf(nil, "user:%019d", i) } // 24 bytes
@@ -245,23 +246,10 @@ func TestScanLooksAtABoundedNumber(t *testing.T) {
 // Readers, sweeps, scans and snapshots run while batches are applied (with -race), and each read sees a whole record.
 func TestReadersRaceWithApply(t *testing.T) {
 	f := New(nil)
-	var wg sync.WaitGroup
-	stop := make(chan struct{})
-	loop := func(fn func(i int)) {
-		wg.Go(func() {
-			for i := 0; ; i++ {
-				select {
-				case <-stop:
-					return
-				default:
-					fn(i)
-				}
-			}
-		})
-	}
+	var readers loadgen.Group
 	const keys = 3000
 	for range 2 {
-		loop(func(i int) {
+		readers.Loop(0, func(i int) {
 			tab := f.Table()
 			k := key(i % keys)
 			h := tab.Hash(0, k)
@@ -289,7 +277,7 @@ func TestReadersRaceWithApply(t *testing.T) {
 			})
 		})
 	}
-	loop(func(int) { f.Sweep(500) })
+	readers.Loop(0, func(int) { f.Sweep(500) })
 	snapshots := make(chan *stateSnapshot)
 	done := make(chan struct{})
 	go func() { // raft's snapshot goroutine
@@ -323,8 +311,7 @@ func TestReadersRaceWithApply(t *testing.T) {
 	}
 	close(snapshots)
 	<-done
-	close(stop)
-	wg.Wait()
+	readers.Stop()
 }
 
 func TestViewShowsWhatGetCopies(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // The version is looked at before anything else of an entry is believed, lengths
@@ -124,7 +126,7 @@ func TestGoldenEntriesHaveEveryOpAndFlag(t *testing.T) {
 func goldenHex(t testing.TB, path string) []byte {
 	t.Helper()
 	var digits strings.Builder
-	for line := range strings.Lines(readFile(t, path)) {
+	for line := range strings.Lines(testenv.ReadFile(t, path)) {
 		line, _, _ = strings.Cut(line, "#")
 		digits.WriteString(strings.Join(strings.Fields(line), ""))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 )
 
 // fakeCluster is a cluster of one state machine whose time, leadership and
@@ -117,14 +118,7 @@ func ask(l *Limiter, call Call) Call {
 	return c.Calls[0]
 }
 
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(5 * time.Second); !ok(); time.Sleep(100 * time.Microsecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within 5 s: %s", what)
-		}
-	}
-}
+var eventually = testenv.Poller(5*time.Second, 100*time.Microsecond)
 
 func tatBytes(tat int64) []byte { return binary.LittleEndian.AppendUint64(nil, uint64(tat)) }
 

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"limitd/internal/testutil/defect"
+	"limitd/internal/testutil/testenv"
 )
 
 // This is the part of the command mutant that is cheap enough for every commit. It checks types
@@ -90,9 +91,4 @@ func compiledPackages(t *testing.T, fset *token.FileSet) types.Importer {
 	return importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(files[path]) })
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must

@@ -216,7 +216,7 @@ var luaKinds = map[string]string{
 
 func TestScriptsAnswerAsRedisDoes(t *testing.T) {
 	w := newTwins(t, redisServer(t))
-	for line := range strings.Lines(readFile(t, "testdata/scripts.lua")) {
+	for line := range strings.Lines(testenv.ReadFile(t, "testdata/scripts.lua")) {
 		w.compare([][]string{{"FLUSHALL"}, {"EVAL", strings.ReplaceAll(line, "¶", "\n"), "1", "k", "3", "1e3"}})
 	}
 	for seed := *firstSeed; seed < *firstSeed+*dataSeeds; seed++ {

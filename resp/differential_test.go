@@ -1,19 +1,17 @@
 package resp
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"io"
 	"net"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"limitd/internal/auth"
+	"limitd/internal/testutil/launch"
 	"limitd/internal/testutil/testenv"
-	"limitd/proc"
 )
 
 // Handshakes, errors, and everything else that does not depend on what limitd is for
@@ -87,34 +85,7 @@ func redisServer(t *testing.T, settings ...string) (addr string) {
 
 func startRedis(t *testing.T, path, reference string, settings ...string) (addr string) {
 	t.Helper()
-	addrs, err := proc.FreeAddrs(1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr = addrs[0]
-	_, port, _ := strings.Cut(addr, ":")
-	var log bytes.Buffer
-	settings = append([]string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir(), "--slowlog-log-slower-than", "-1"}, settings...)
-	cmd := exec.Command(path, settings...)
-	cmd.Stdout, cmd.Stderr = &log, &log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-		if t.Failed() {
-			t.Logf("redis-server printed:\n%s", log.String())
-		}
-	})
-	eventually(t, "redis-server answers", func() bool {
-		c, err := net.Dial("tcp", addr)
-		if err != nil {
-			return false
-		}
-		c.Close()
-		return true
-	})
+	addr = launch.Redis(t, path, append([]string{"--slowlog-log-slower-than", "-1"}, settings...)...)
 	if info := exchange(t, addr, append(commandBytes("AUTH", password), commandBytes("INFO", "server")...)); !strings.Contains(info, "\r\nredis_version:"+reference) {
 		t.Fatalf("the reference is Redis %sx, and %s is another: %.200q", reference, path, info)
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"limitd/algo"
+	"limitd/internal/testutil/nettest"
+	"limitd/internal/testutil/testenv"
 	"limitd/limiter"
 )
 
@@ -267,15 +269,7 @@ func (s *session) feed(input []byte) (string, error) {
 	return out, err
 }
 
-// commandBytes is a command as clients send it.
-func commandBytes(args ...string) []byte {
-	b := header(nil, '*', len(args))
-	for _, a := range args {
-		b = header(b, '$', len(a))
-		b = append(append(b, a...), "\r\n"...)
-	}
-	return b
-}
+var commandBytes = nettest.Command
 
 // do sends one command and returns its reply.
 func (s *session) do(args ...string) string {
@@ -289,10 +283,7 @@ func listen(tb testing.TB, cfg Config, l Limiter) (*Server, string) {
 	if cfg.Logger == nil {
 		cfg.Logger = quiet()
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	ln := nettest.Listen(tb)
 	s := NewServer(cfg, l, newFakeAdmin())
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ln) }()
@@ -343,11 +334,4 @@ func expectClosed(tb testing.TB, c net.Conn, want string) {
 }
 
 // eventually polls a condition.
-func eventually(tb testing.TB, what string, ok func() bool) {
-	tb.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			tb.Fatalf("not in time: %s", what)
-		}
-	}
-}
+var eventually = testenv.Poller(10*time.Second, time.Millisecond)

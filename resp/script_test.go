@@ -3,7 +3,6 @@ package resp
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/base/glob"
 	"limitd/internal/service"
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 	"limitd/internal/wire"
 	"limitd/limiter"
@@ -42,7 +42,7 @@ func TestScripts(t *testing.T) {
 		t.Fatalf("%d scripts and %d examples", len(files), len(unused))
 	}
 	for _, file := range files {
-		text := readFile(t, file)
+		text := testenv.ReadFile(t, file)
 		unused = slices.DeleteFunc(unused, func(f string) bool {
 			return strings.Contains(text, "\nuse "+strings.TrimSuffix(filepath.Base(f), ".toml"))
 		})
@@ -59,14 +59,6 @@ func TestScripts(t *testing.T) {
 	if len(unused) > 0 {
 		t.Errorf("no script tests %q", unused)
 	}
-}
-
-func readFile(t *testing.T, name string) string {
-	b, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
 }
 
 var scriptUsers = map[string]*User{
@@ -138,7 +130,7 @@ func (s *scripted) apply(document string) {
 func (s *scripted) step(line string) {
 	switch verb, rest, _ := strings.Cut(line, " "); verb {
 	case "use":
-		s.apply(readFile(s.t, "../examples/policies/"+rest+".toml"))
+		s.apply(testenv.ReadFile(s.t, "../examples/policies/"+rest+".toml"))
 	case "as":
 		s.become(scriptUsers[rest])
 	case "down", "up":

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"limitd/internal/base/buffers"
+	"limitd/internal/testutil/nettest"
 	"limitd/internal/wire"
 	"limitd/proc"
 )
@@ -225,10 +226,7 @@ func (l *brokenListener) Accept() (net.Conn, error) {
 }
 
 func TestAcceptErrorsDoNotSpin(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := nettest.Listen(t)
 	bl := &brokenListener{Listener: ln}
 	bl.broken.Store(true)
 	s := NewServer(Config{Logger: quiet()}, newFakeLimiter(), newFakeAdmin())

@@ -13,9 +13,10 @@ import (
 	"strings"
 	"testing"
 
-	"limitd/internal/base/boltfile"
-
 	bolt "go.etcd.io/bbolt"
+
+	"limitd/internal/base/boltfile"
+	"limitd/internal/testutil/testenv"
 )
 
 // closedFile returns the path of a whole file with the records of two commits, closed.
@@ -44,23 +45,6 @@ func serve(dir string) (map[string]string, Meta, error) {
 	return got, m, err
 }
 
-func flip(t testing.TB, path string, at int64, bits byte) {
-	t.Helper()
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	var b [1]byte
-	if _, err := f.ReadAt(b[:], at); err != nil {
-		t.Fatal(err)
-	}
-	b[0] ^= bits
-	if _, err := f.WriteAt(b[:], at); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // find returns where in a file the value of a record is.
 func find(t testing.TB, file, name []byte) int {
 	t.Helper()
@@ -81,7 +65,7 @@ func find(t testing.TB, file, name []byte) int {
 func TestADamagedRecordIsNamedAndNeverServed(t *testing.T) {
 	path, _ := closedFile(t)
 	at := find(t, pagesInUse(t, path), rec("kkkc", "", 0).Name)
-	flip(t, path, int64(at+6), 4) // its expiry
+	testenv.Flip(t, path, int64(at+6), 4) // its expiry
 	s := openTest(t, filepath.Dir(path), Options{})
 	_, _, err := s.Open("1-2")
 	if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), `key "kkkc"`) || !strings.Contains(err.Error(), path) {
@@ -116,7 +100,7 @@ func TestARecordDamagedUnderAReader(t *testing.T) {
 				data := pagesInUse(t, s.Path())
 				at := find(t, data, manyRecords(4002, 1000)[4001].Name)
 				if how == "flipped" {
-					flip(t, s.Path(), int64(at), 1)
+					testenv.Flip(t, s.Path(), int64(at), 1)
 				} else if err := os.Truncate(s.Path(), int64(at)&^4095); err != nil { // the pages are gone: SIGBUS
 					t.Fatal(err)
 				}
@@ -124,7 +108,7 @@ func TestARecordDamagedUnderAReader(t *testing.T) {
 					t.Fatal(err)
 				}
 				if how == "flipped" {
-					flip(t, s.Path(), int64(at), 1)
+					testenv.Flip(t, s.Path(), int64(at), 1)
 				} else if err := os.WriteFile(s.Path(), data, 0); err != nil {
 					t.Fatal(err)
 				}
@@ -146,7 +130,7 @@ func TestNoFlippedBitIsServed(t *testing.T) {
 	kept, named := 0, 0
 	for range 400 {
 		at, bit := rng.Int64N(pages), byte(1)<<rng.IntN(8)
-		flip(t, path, at, bit)
+		testenv.Flip(t, path, at, bit)
 		got, m, err := serve(filepath.Dir(path))
 		switch {
 		case err == nil && m.Index == 2 && maps.Equal(got, want):
@@ -156,7 +140,7 @@ func TestNoFlippedBitIsServed(t *testing.T) {
 		default:
 			t.Fatalf("byte %d, bit %x: %v, %+v, %d records", at, bit, err, m, len(got))
 		}
-		flip(t, path, at, bit)
+		testenv.Flip(t, path, at, bit)
 	}
 	if named < 80 || kept == 0 {
 		t.Errorf("%d flips were named and %d did not matter: this test does not test", named, kept)

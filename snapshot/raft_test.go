@@ -15,6 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // toy is the smallest state machine that keeps to the rules of the store: an entry "key=text" sets a record.
@@ -191,14 +193,7 @@ func (g group) cut(m *member) {
 	}
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(15 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("never: ", what)
-		}
-	}
-}
+var eventually = testenv.Poller(15*time.Second, 2*time.Millisecond)
 
 func (g group) leader(t *testing.T) (l *member) {
 	t.Helper()

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/nettest"
 )
 
 // server answers every line by a reply, and can be made to stand still.
@@ -23,26 +25,9 @@ type server struct {
 	reply func(i int) string
 }
 
-func (s *server) listen(t *testing.T) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
-	go func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			go s.serve(c)
-		}
-	}()
-	return ln.Addr().String()
-}
+func (s *server) listen(t *testing.T) string { return nettest.Start(t, s.serve) }
 
 func (s *server) serve(c net.Conn) {
-	defer c.Close()
 	for r := bufio.NewReader(c); ; {
 		if _, err := r.ReadString('\n'); err != nil {
 			return
@@ -158,11 +143,7 @@ func TestWhatIsSaidOfABrokenConnection(t *testing.T) {
 
 // A server that says good-bye after an answer, and goes on reading for a while.
 func TestTheEndOfAStreamIsSeen(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+	ln := nettest.Listen(t)
 	go func() {
 		c, err := ln.Accept()
 		if err != nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -48,23 +47,7 @@ func (p processors) stolen(since processors) float64 {
 }
 
 // rssAnon is the memory of the process that no file backs, in bytes.
-func rssAnon(p *proc.Process) (int64, error) { return memoryOf(p, "RssAnon") }
-
-// memoryOf is a field of the process's status in /proc, in bytes.
-func memoryOf(p *proc.Process, field string) (int64, error) {
-	file := fmt.Sprintf("/proc/%d/status", p.PID())
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return 0, err
-	}
-	for line := range strings.Lines(string(text)) {
-		if kb, ok := strings.CutPrefix(line, field+":"); ok {
-			n, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(kb), "kB")), 10, 64)
-			return n << 10, err
-		}
-	}
-	return 0, fmt.Errorf("%s has no %s", file, field)
-}
+func rssAnon(p *proc.Process) (int64, error) { return proc.Memory(p.PID(), "RssAnon") }
 
 // cpuOf is the processor time that some processes use while f runs.
 func cpuOf(procs []*proc.Process, f func() error) (used time.Duration, err error) {

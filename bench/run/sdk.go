@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"limitd/bench/load"
 	"limitd/proc/nodes"
@@ -100,7 +99,7 @@ func (s sdk) measure(ctx context.Context, e *env, callers int) (*result, error) 
 			if err != nil {
 				return err
 			}
-			if _, err := answeredEarly(ctx, leader, func() error { return run("limitd", addrsOf(clusters[0]), &async) }); err != nil {
+			if _, err := answeredEarly(ctx, leader, func() error { return run("limitd", addrList(clusters[0]), &async) }); err != nil {
 				return err
 			}
 			if err := run("redis", e.baseline.addr, &library); err != nil {
@@ -110,7 +109,7 @@ func (s sdk) measure(ctx context.Context, e *env, callers int) (*result, error) 
 			if i%shortRounds != 0 {
 				continue
 			}
-			if err := run("limitd", addrsOf(e.cluster), &synchronous); err != nil {
+			if err := run("limitd", addrList(e.cluster), &synchronous); err != nil {
 				return err
 			}
 		}
@@ -123,14 +122,6 @@ func (s sdk) measure(ctx context.Context, e *env, callers int) (*result, error) 
 	res.detail("Caller's CPU", "%.0f µs", median(async.costs))
 	res.detail("Caller's CPU, other side", "%.0f µs", median(library.costs))
 	return res, nil
-}
-
-func addrsOf(c *nodes.Cluster) string {
-	var addrs []string
-	for _, n := range c.Nodes {
-		addrs = append(addrs, n.Addr)
-	}
-	return strings.Join(addrs, ",")
 }
 
 // sdkRuns are the calls per second, and the CPU time per call in µs, of each run of one side.

@@ -2,19 +2,16 @@ package main
 
 import (
 	"bytes"
-	"net"
 	"strings"
 	"testing"
 
 	"github.com/tidwall/redcon"
+
+	"limitd/internal/testutil/nettest"
 )
 
 func TestCalendarCommand(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+	ln := nettest.Listen(t)
 	sent := make(chan string, 1)
 	go redcon.Serve(ln, func(conn redcon.Conn, cmd redcon.Command) {
 		line := string(bytes.Join(cmd.Args, []byte(" ")))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"limitd/internal/testutil/clitest"
+	"limitd/internal/testutil/nettest"
 	"limitd/resp"
 )
 
@@ -32,10 +33,7 @@ func (f *fakeNode) Change(c resp.Change) error {
 // listen serves the node on loopback until the test ends.
 func (f *fakeNode) listen(t *testing.T) (addr string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := nettest.Listen(t)
 	s := resp.NewServer(resp.Config{Logger: slog.New(slog.DiscardHandler)}, nil, f)
 	go s.Serve(ln)
 	t.Cleanup(func() { s.Close() })
@@ -115,21 +113,8 @@ func TestWrongChangeVerbsAskNothing(t *testing.T) {
 // TestAChangeWithoutAnAnswerIsInDoubt: who types it again, or moves a data
 // directory away, must know that it may have been made.
 func TestAChangeWithoutAnAnswerIsInDoubt(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	go func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			c.Read(make([]byte, 1<<10))
-			c.Close()
-		}
-	}()
+	ln := nettest.Listen(t)
+	go nettest.Serve(ln, func(c net.Conn) { c.Read(make([]byte, 1<<10)) })
 	for addr, doubt := range map[string]bool{ln.Addr().String(): true, clitest.FreeAddress(t): false} {
 		var out bytes.Buffer
 		code := run(context.Background(), []string{"cluster", "remove", "n2", "--addr", addr}, &out, &out)

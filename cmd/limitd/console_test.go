@@ -34,19 +34,10 @@ func TestConsoleFiles(t *testing.T) {
 	for _, f := range files {
 		t.Run(filepath.Base(f), func(t *testing.T) {
 			t.Parallel()
-			text := readFile(t, f)
+			text := testenv.ReadFile(t, f)
 			compare(t, f, text, newConsole(t).retype(text))
 		})
 	}
-}
-
-func readFile(t *testing.T, file string) string {
-	t.Helper()
-	b, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
 }
 
 // compare compares a file with what it should be, and writes it under -update.

@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // TestLimitsDocument types the commands of docs/limits.md, one block after the other
@@ -14,7 +16,7 @@ func TestLimitsDocument(t *testing.T) {
 }
 
 func typeDocument(t *testing.T, page string, least int) {
-	text := readFile(t, page)
+	text := testenv.ReadFile(t, page)
 	const begin, end = "```console\n", "```\n"
 	c := newConsole(t)
 	var now strings.Builder

@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/internal/testutil/nettest"
 )
 
 // threeNodesFile writes a configuration file for three nodes with their data in dir.
@@ -39,11 +40,7 @@ func nodesFile(t *testing.T, dir string, firstPort int, peer func(clientPort int
 // mutePeer returns an address that hangs up on every caller.
 func mutePeer(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
+	ln := nettest.Listen(t)
 	go func() {
 		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
 			conn.Close()

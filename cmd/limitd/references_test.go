@@ -22,6 +22,7 @@ import (
 	"limitd/internal/policy"
 	"limitd/internal/proxy"
 	"limitd/internal/proxy/mirror"
+	"limitd/internal/testutil/testenv"
 	"limitd/resp"
 )
 
@@ -37,7 +38,7 @@ func TestReferences(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := "../../docs/" + name + ".md"
-			text := readFile(t, file)
+			text := testenv.ReadFile(t, file)
 			handwritten, _, _ := strings.Cut(text, marker)
 			r := &reference{t: t}
 			generate(r)

@@ -15,6 +15,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/testutil/clitest"
+	"limitd/internal/testutil/testenv"
 )
 
 func runLine(t *testing.T, line string) (string, int) {
@@ -92,7 +93,7 @@ func TestPasswordsAreNotPrinted(t *testing.T) {
 }
 
 func TestDownloadReplacesTheFileOnlyIfVerified(t *testing.T) {
-	good, dir := readFile(t, "../../snapshot/testdata/stream-v1.bin"), t.TempDir()
+	good, dir := testenv.ReadFile(t, "../../snapshot/testdata/stream-v1.bin"), t.TempDir()
 	file, damaged := filepath.Join(dir, "backup"), []byte(good)
 	damaged[len(good)/2] ^= 1
 	for i, rest := range []string{good, string(damaged), good[:len(good)-1], ""} {
@@ -106,7 +107,7 @@ func TestDownloadReplacesTheFileOnlyIfVerified(t *testing.T) {
 			rest = rest[n:]
 		})
 		out, code := runLine(t, "snapshot save --addr "+node+" --output "+file)
-		if files, _ := os.ReadDir(dir); (code == exitOK) != (i == 0) || readFile(t, file) != good || len(files) != 1 {
+		if files, _ := os.ReadDir(dir); (code == exitOK) != (i == 0) || testenv.ReadFile(t, file) != good || len(files) != 1 {
 			t.Errorf("case %d: exit %d, files %v: %s", i, code, files, out)
 		}
 	}

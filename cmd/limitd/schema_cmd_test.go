@@ -16,6 +16,7 @@ import (
 
 	"limitd/internal/config"
 	"limitd/internal/policy"
+	"limitd/internal/testutil/testenv"
 )
 
 // schemaCheck returns a function that validates TOML against what `limitd KIND schema` prints.
@@ -67,15 +68,15 @@ func tomlExamples(t *testing.T) (policies, configs []string) {
 		case d.IsDir() && slices.Contains([]string{"node_modules", "target", "site", ".git"}, d.Name()):
 			return fs.SkipDir
 		case filepath.Ext(path) == ".toml" && d.Name() != "pyproject.toml" && d.Name() != "Cargo.toml":
-			add(readFile(t, path))
+			add(testenv.ReadFile(t, path))
 		case filepath.Ext(path) == ".md":
-			for _, m := range inPage.FindAllStringSubmatch(readFile(t, path), -1) {
+			for _, m := range inPage.FindAllStringSubmatch(testenv.ReadFile(t, path), -1) {
 				if m[1] != "" || strings.Contains(m[2], "[policy") {
 					add(m[1] + m[2])
 				}
 			}
 		case strings.Contains(path, "resp/testdata/scripts/"):
-			for _, lines := range inScript.FindAllString(readFile(t, path), -1) {
+			for _, lines := range inScript.FindAllString(testenv.ReadFile(t, path), -1) {
 				add(strings.ReplaceAll("\n"+lines, "\n|", "\n"))
 			}
 		}
@@ -133,7 +134,7 @@ func TestSchemasRefuseOnlyWhatTheParsersRefuse(t *testing.T) {
 			check, parse = checks["config"], func(text []byte) error { _, err := config.Parse(file, text); return err }
 		}
 		var tree map[string]any
-		if err := toml.Unmarshal([]byte(readFile(t, file)), &tree); err != nil {
+		if err := toml.Unmarshal([]byte(testenv.ReadFile(t, file)), &tree); err != nil {
 			t.Fatal(err)
 		}
 		changes(tree, func(mustFail bool) {

@@ -5,10 +5,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
 func TestRestoreFromStandardInput(t *testing.T) {
-	backup, dir := readFile(t, goldenState), filepath.Join(t.TempDir(), "data")
+	backup, dir := testenv.ReadFile(t, goldenState), filepath.Join(t.TempDir(), "data")
 	restore := func(input string) error {
 		root := newRoot()
 		root.SetArgs([]string{"snapshot", "restore", "-", "--data-dir", dir, "--node", "n1"})
@@ -39,7 +41,7 @@ func TestInspectFromStandardInput(t *testing.T) {
 		err := root.Execute()
 		return out.String(), err
 	}
-	backup := readFile(t, goldenState)
+	backup := testenv.ReadFile(t, goldenState)
 	want, _ := inspect(goldenState, "")
 	got, err := inspect("-", backup)
 	if err != nil || got != want {

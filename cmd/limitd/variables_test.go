@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 
 	"limitd/internal/base/peertls"
 	"limitd/internal/testutil/testcert"
+	"limitd/internal/testutil/testenv"
 )
 
 // runWithEnv runs a command with no other LIMITD_ variables than env.
@@ -28,14 +28,6 @@ func runWithEnv(t *testing.T, line string, env ...string) (output string, code i
 	var out bytes.Buffer
 	code = run(t.Context(), strings.Fields(line), &out, &out)
 	return out.String(), code
-}
-
-func fileWith(t *testing.T, text string) string {
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
 }
 
 const proxyThatCannotListen = "proxy --addr 127.0.0.1:1 --listen unix:"
@@ -64,8 +56,8 @@ func TestUnknownVariablesAreNamed(t *testing.T) {
 func TestExpectedVariablesAreQuiet(t *testing.T) {
 	everywhere := strings.Fields(`LIMITD_PORT=tcp://127.0.0.1:1 LIMITD_SERVICE_HOST=x LIMITD_SERVICE_PORT=1 LIMITD_X_SERVICE_PORT_RESP=1
 		LIMITD_X_PORT_6380_TCP=x LIMITD_PORT_6380_TCP_ADDR=x LIMITD_SNI=x LIMITD_TEST_X=1 LIMITD_EMPTY=`)
-	everywhere = append(everywhere, regexp.MustCompile(`LIMITD_\w+=\S+`).FindAllString(readFile(t, "../../deploy/Dockerfile"), -1)...)
-	file := fileWith(t, "[[user]]\nname='a'\npassword_env='LIMITD_APP'\ncommands=['read']")
+	everywhere = append(everywhere, regexp.MustCompile(`LIMITD_\w+=\S+`).FindAllString(testenv.ReadFile(t, "../../deploy/Dockerfile"), -1)...)
+	file := testenv.TempFile(t, "[[user]]\nname='a'\npassword_env='LIMITD_APP'\ncommands=['read']")
 	node := []string{"LIMITD_CONFIG=" + file, "LIMITD_APP=x", "LIMITD_FEATURE_LEVEL=6", "LIMITD_LIMITS_MAX_IDS=5"}
 	for _, c := range []struct {
 		line, want string
@@ -86,10 +78,10 @@ func TestSecretsInVariablesAreCheckedAndNeverPrinted(t *testing.T) {
 	secret := peertls.NewSecret()
 	ca := testcert.NewCA(t.TempDir(), "ca")
 	node := ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
-	cert := readFile(t, node.CertFile)
-	key := readFile(t, node.KeyFile)
+	cert := testenv.ReadFile(t, node.CertFile)
+	key := testenv.ReadFile(t, node.KeyFile)
 	encoded := base64.StdEncoding.EncodeToString([]byte(key))
-	remote := fileWith(t, "[[node]]\nid='n1'\nresp='192.0.2.1:6380'\npeer='192.0.2.1:7380'")
+	remote := testenv.TempFile(t, "[[node]]\nid='n1'\nresp='192.0.2.1:6380'\npeer='192.0.2.1:7380'")
 	const check = "serve --check"
 	for _, c := range []struct {
 		line, want string
@@ -100,8 +92,8 @@ func TestSecretsInVariablesAreCheckedAndNeverPrinted(t *testing.T) {
 		{check, "has no secret", []string{"LIMITD_CLUSTER_SECRET= "}},
 		{check, "not commas", []string{"LIMITD_CLUSTER_SECRET=" + secret + "," + secret}},
 		{check, "not commas", []string{"LIMITD_CLUSTER_SECRET=" + secret + ", " + secret}},
-		{check, "is ignored, because LIMITD_CLUSTER_SECRET_FILE", []string{"LIMITD_CLUSTER_SECRET=x", "LIMITD_CLUSTER_SECRET_FILE=" + fileWith(t, secret)}},
-		{check + " --config " + fileWith(t, "passwords_file='missing'\npeers.secret_file='missing'"), "is valid", []string{"LIMITD_CLUSTER_SECRET=" + secret, "LIMITD_PASSWORDS=x"}},
+		{check, "is ignored, because LIMITD_CLUSTER_SECRET_FILE", []string{"LIMITD_CLUSTER_SECRET=x", "LIMITD_CLUSTER_SECRET_FILE=" + testenv.TempFile(t, secret)}},
+		{check + " --config " + testenv.TempFile(t, "passwords_file='missing'\npeers.secret_file='missing'"), "is valid", []string{"LIMITD_CLUSTER_SECRET=" + secret, "LIMITD_PASSWORDS=x"}},
 		{check, "LIMITD_PASSWORDS: expected 1 to 16", []string{"LIMITD_PASSWORDS=" + strings.Repeat(secret+"\n", 17)}},
 		{"config check " + remote, "peers are not authenticated", nil},
 		{"config check " + remote, "ok, 1 nodes", []string{"LIMITD_CLUSTER_SECRET=" + secret, "LIMITD_REQUIREPASS=x"}},
@@ -112,7 +104,7 @@ func TestSecretsInVariablesAreCheckedAndNeverPrinted(t *testing.T) {
 		{check, "not a complete PEM", []string{"LIMITD_TLS_CERT=" + cert, "LIMITD_TLS_KEY=" + key[5:]}},
 		{check, "holds no certificate", []string{"LIMITD_TLS_CA=" + key}},
 		{check, "peer certificate", []string{"LIMITD_PEER_CA=" + cert, "LIMITD_PEER_CERT=" + key, "LIMITD_PEER_KEY=" + cert}},
-		{check, "is valid", []string{"LIMITD_PEER_CA=" + readFile(t, ca.CertFile), "LIMITD_PEER_CERT=" + cert, "LIMITD_PEER_KEY=" + key}},
+		{check, "is valid", []string{"LIMITD_PEER_CA=" + testenv.ReadFile(t, ca.CertFile), "LIMITD_PEER_CERT=" + cert, "LIMITD_PEER_KEY=" + key}},
 	} {
 		out, _ := runWithEnv(t, c.line, c.env...)
 		if !strings.Contains(out, c.want) {

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"limitd/internal/testutil/launch"
 	"limitd/proc"
 	"limitd/proc/nodes"
 )
@@ -47,23 +46,20 @@ func (c cluster) faults(ctx context.Context) []fault {
 
 // proxyRun is all clients calling one `limitd proxy`.
 type proxyRun struct {
-	m          *matrix
-	c          cluster
-	proc       *proc.Process
-	addr, http string
-	callers    []*caller
+	m       *matrix
+	c       cluster
+	proxy   *launch.Proxy
+	callers []*caller
 }
 
 // throughProxy applies each fault to each node: to two as the leader, and to one as a follower.
 func (m *matrix) throughProxy(ctx context.Context, c cluster) (err error) {
-	p, err := m.startProxy(c)
+	p, err := m.startProxy(ctx, c)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.stop()) }()
-	if err := p.connect(ctx); err != nil {
-		return err
-	}
+	p.connect(ctx)
 	for k, f := range c.faults(ctx) {
 		for i, n := range c.Nodes {
 			leader := n
@@ -81,19 +77,13 @@ func (m *matrix) throughProxy(ctx context.Context, c cluster) (err error) {
 	return p.checkMetrics(ctx)
 }
 
-func (m *matrix) startProxy(c cluster) (*proxyRun, error) {
-	own, err := proc.FreeAddrs(2)
-	if err != nil {
-		return nil, err
-	}
+func (m *matrix) startProxy(ctx context.Context, c cluster) (*proxyRun, error) {
 	var addrs []string
 	for _, n := range c.Nodes {
 		addrs = append(addrs, n.Addr)
 	}
-	p := &proxyRun{m: m, c: c, addr: own[0], http: own[1]}
-	p.proc, err = proc.Start("the proxy", filepath.Join(c.Dir, "proxy.log"), nil, m.limitd,
-		"proxy", "--addr", strings.Join(addrs, ","), "--listen", p.addr, "--http-listen", p.http)
-	return p, err
+	proxy, err := launch.StartProxy(ctx, m.limitd, filepath.Join(c.Dir, "proxy.log"), addrs)
+	return &proxyRun{m: m, c: c, proxy: proxy}, err
 }
 
 func (p *proxyRun) stop() error {
@@ -102,24 +92,16 @@ func (p *proxyRun) stop() error {
 			c.driver.stop()
 		}
 	}
-	return p.proc.Stop()
+	return p.proxy.Stop()
 }
 
 // connect starts the clients. Their first calls are not timed, because they include a runtime's start.
-func (p *proxyRun) connect(ctx context.Context) error {
-	err := proc.Await(ctx, "the proxy is not ready", nodes.Patience, func(ctx context.Context) error {
-		_, err := p.get(ctx, "/readyz")
-		return err
-	}, p.proc)
-	if err != nil {
-		return err
-	}
+func (p *proxyRun) connect(ctx context.Context) {
 	for _, r := range p.m.rows {
-		c := &caller{row: r, addr: p.addr}
+		c := &caller{row: r, addr: p.proxy.Addr}
 		p.callers = append(p.callers, c)
 		c.fail("connecting", c.connect(ctx, p.m.dir))
 	}
-	return nil
 }
 
 // round has all clients call new keys before, during and after one fault, and compares the counts.
@@ -195,7 +177,7 @@ func (p *proxyRun) awaitCalls(ctx context.Context) error {
 			}
 		}
 		return nil
-	}, p.proc)
+	}, p.proxy.Process)
 }
 
 // pause is the longest call of some period.
@@ -219,7 +201,7 @@ func (p *proxyRun) takeLongest() (longest pause) {
 // checkMetrics fails if the faults met no call in flight, or if the proxy has sent an error, which
 // a client may have hidden by a retry.
 func (p *proxyRun) checkMetrics(ctx context.Context) error {
-	text, err := p.get(ctx, "/metrics")
+	text, err := p.proxy.Get("/metrics")
 	if err != nil {
 		return err
 	}
@@ -255,21 +237,4 @@ func sumOf(metrics, name string) (sum float64, err error) {
 		}
 	}
 	return sum, err
-}
-
-func (p *proxyRun) get(ctx context.Context, path string) (string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.http+path, nil)
-	if err != nil {
-		return "", err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return "", err
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	if err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s: %s", path, response.Status, body)
-	}
-	return string(body), err
 }

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/loadgen"
 )
 
 // runScriptFor is script, with a prefix in place of each @.
@@ -85,20 +85,18 @@ func (l *ledger) round() error {
 
 // startLedgers runs a ledger for each algorithm until stop is called.
 func startLedgers(c *framework.Cluster) (ledgers []*ledger, stop func()) {
-	var stopped atomic.Bool
-	var running sync.WaitGroup
+	var running loadgen.Group
 	for _, limit := range slowLimits() {
 		l := &ledger{c: c, limit: limit}
 		ledgers = append(ledgers, l)
-		running.Go(func() {
-			for pace := time.Tick(10 * time.Millisecond); !stopped.Load(); <-pace { // the limit must last
-				if err := l.round(); err != nil {
-					c.T.Error(err)
-					return
-				}
+		pace := time.Tick(10 * time.Millisecond) // the limit must last
+		running.Loop(0, func(int) {
+			if err := l.round(); err != nil {
+				c.T.Error(err)
+				running.Cancel()
 			}
+			<-pace
 		})
 	}
-	stop = func() { stopped.Store(true); running.Wait() }
-	return ledgers, stop
+	return ledgers, running.Stop
 }

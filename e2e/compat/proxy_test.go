@@ -27,7 +27,7 @@ func startProxy(t *testing.T, bin string, c *framework.Cluster, flags ...string)
 	t.Helper()
 	const maxShards = 3
 	port, http := framework.ReserveLocal(t, maxShards), framework.ReserveAddr(t, 1)
-	args := []string{"proxy", "--addr", addresses(c), "--listen", framework.Addr(port), "--http-listen", http, "--timeout", "30s"}
+	args := []string{"proxy", "--addr", framework.Addresses(c.Nodes...), "--listen", framework.Addr(port), "--http-listen", http, "--timeout", "30s"}
 	p := proxy{
 		Process: framework.LaunchProgram(t, bin, nil, c.Dir, "proxy of "+filepath.Base(bin), append(args, flags...)...),
 		port:    port,
@@ -36,15 +36,6 @@ func startProxy(t *testing.T, bin string, c *framework.Cluster, flags ...string)
 	}
 	framework.AwaitHTTP(t, p.metrics, 200, "limitd_proxy_can_resend 1")
 	return p
-}
-
-// addresses returns a cluster's value for --addr.
-func addresses(c *framework.Cluster) string {
-	var all []string
-	for _, nd := range c.Nodes {
-		all = append(all, nd.Addr)
-	}
-	return strings.Join(all, ",")
 }
 
 // The proxy relays to nodes without slots, and numbers the batches of new connections once they are upgraded.

@@ -25,7 +25,7 @@ func split(t *testing.T, bin string, source *framework.Cluster) *framework.Clust
 	nd.Args = []string{"serve", "--node", nd.ID, "--data-dir", nd.DataDir, "--listen", nd.Addr, "--peer-listen", nd.PeerAddr, "--discover", nd.PeerAddr, "--voters", "1"}
 	c.StartBuild(bin, nd)
 	nd.AwaitLog("limitd cluster init")
-	framework.MustRun(t, ".", bin, "shard", "split", "--addr", addresses(source), "--to", nd.Addr, "--allow-pause")
+	framework.MustRun(t, ".", bin, "shard", "split", "--addr", framework.Addresses(source.Nodes...), "--to", nd.Addr, "--allow-pause")
 	return c
 }
 
@@ -59,7 +59,7 @@ func TestReleaseShardsSurviveRollingUpgrade(t *testing.T) {
 		for _, tag := range quarterTags {
 			first.Leader().Client.MustThrottle(tag, 9, 1, 3600, 4)
 		}
-		framework.MustRun(t, ".", rel.bin, "shard", "enable", "--addr", addresses(first))
+		framework.MustRun(t, ".", rel.bin, "shard", "enable", "--addr", framework.Addresses(first.Nodes...))
 		second := split(t, rel.bin, first)
 
 		proxies := []proxy{startProxy(t, rel.bin, first, "--cluster"), startProxy(t, framework.Binary, first, "--cluster")}
@@ -115,7 +115,7 @@ func TestReleaseShardsSurviveRollingUpgrade(t *testing.T) {
 		counters.AwaitProgress()
 		counters.Stop()
 		wantOwners(0, 0, 1, 2)
-		framework.MustRun(t, ".", rel.bin, "shard", "list", "--addr", addresses(first))
+		framework.MustRun(t, ".", rel.bin, "shard", "list", "--addr", framework.Addresses(first.Nodes...))
 		first.AwaitSameHash(first.Nodes...)
 	})
 }

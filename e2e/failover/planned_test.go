@@ -4,7 +4,6 @@ package failover
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/internal/base/farlink"
+	"limitd/internal/testutil/nettest"
 )
 
 func TestStopOfAWholeAsyncClusterLosesNothing(t *testing.T) {
@@ -42,11 +42,7 @@ func newFarCluster(t *testing.T, roundTrip time.Duration, settings string) *fram
 	c := framework.NewCluster(t, 3, settings)
 	text := framework.ReadText(t, c.ConfigFile)
 	for _, nd := range c.Nodes {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { ln.Close() })
+		ln := nettest.Listen(t)
 		go farlink.Serve(ln, nd.PeerAddr, roundTrip)
 		line := fmt.Sprintf("peer = %q\n", nd.PeerAddr)
 		text = strings.Replace(text, line, fmt.Sprintf("%speer_advertise = %q\n", line, ln.Addr()), 1)

@@ -8,13 +8,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/nettest"
 	"limitd/internal/testutil/testcert"
 )
 
@@ -75,16 +75,7 @@ func info(nd *framework.Node, field string) int64 {
 
 // startProxy starts a proxy for the nodes, and returns its address and the URL of its metrics.
 func startProxy(t *testing.T, nodes []*framework.Node, flags ...string) (addr, metrics string) {
-	var list []string
-	for _, nd := range nodes {
-		list = append(list, nd.Addr)
-	}
-	addr, http := framework.ReserveAddr(t, 1), framework.ReserveAddr(t, 1)
-	args := []string{"proxy", "--addr", strings.Join(list, ","), "--listen", addr, "--http-listen", http}
-	framework.Launch(t, t.TempDir(), "proxy "+addr, append(args, flags...)...)
-	metrics = "http://" + http + "/metrics"
-	framework.AwaitHTTP(t, metrics, 200, "limitd_proxy_can_resend 1")
-	return addr, metrics
+	return framework.StartProxy(t, append(flags, "--addr", framework.Addresses(nodes...))...)
 }
 
 // client counts on a key of its own. It never retries or reconnects by itself.
@@ -123,12 +114,8 @@ func (c *client) call() error {
 
 // expect sends a command whose reply must be the line want.
 func (c *client) expect(want string, args ...string) error {
-	request := fmt.Appendf(nil, "*%d\r\n", len(args))
-	for _, arg := range args {
-		request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(arg), arg)
-	}
 	c.conn.SetDeadline(time.Now().Add(patience))
-	if _, err := c.conn.Write(request); err != nil {
+	if _, err := c.conn.Write(nettest.Command(args...)); err != nil {
 		return fmt.Errorf("client %d: send %s: %w", c.id, args[0], err)
 	}
 	got, err := c.in.ReadString('\n')

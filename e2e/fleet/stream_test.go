@@ -16,11 +16,11 @@ import (
 
 	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
-	"github.com/tidwall/redcon"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/nettest"
 	"limitd/internal/testutil/timing"
 )
 
@@ -47,13 +47,7 @@ func streamBytes(request []byte) streamer {
 	}
 }
 
-func streamCommand(args ...string) streamer {
-	request := redcon.AppendArray(nil, len(args))
-	for _, arg := range args {
-		request = redcon.AppendBulkString(request, arg)
-	}
-	return streamBytes(request)
-}
+func streamCommand(args ...string) streamer { return streamBytes(nettest.Command(args...)) }
 
 func streamHTTP(path, body string) streamer {
 	return streamBytes(fmt.Appendf(nil, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", path, len(body), body))

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/internal/testutil/testenv"
+	"limitd/proc/nodes"
 )
 
 // ThrottleReply is the reply of CL.THROTTLE: limited, limit, remaining, retry_after and reset_after.
@@ -72,17 +73,8 @@ func (c Client) MustThrottle(key string, burst, count, period, quantity int64) T
 
 // InfoFields returns the fields of INFO, or an empty map if the node does not answer.
 func (c Client) InfoFields() map[string]string {
-	text, err := c.Do(context.Background(), "INFO").Text()
-	fields := map[string]string{}
-	if err != nil {
-		return fields
-	}
-	for line := range strings.Lines(text) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
-			fields[name] = value
-		}
-	}
-	return fields
+	text, _ := c.Do(context.Background(), "INFO").Text()
+	return nodes.ParseInfo(text)
 }
 
 // hashes is RL.HASH as index to hash, and the newest index.
@@ -159,7 +151,7 @@ func InfoInt(t testing.TB, info map[string]string, name string) int64 {
 func WantReply(t *testing.T, r redis.UniversalClient, want string, args ...any) {
 	t.Helper()
 	if got, err := r.Do(t.Context(), args...).Result(); err != nil || want != "" && fmt.Sprint(got) != want {
-		t.Fatalf("%.80q: %.200v, %v; want %s", fmt.Sprint(args...), got, err, want)
+		t.Fatalf("%.80q: %.200s, %v; want %s", fmt.Sprint(args...), fmt.Sprint(got), err, want)
 	}
 }
 

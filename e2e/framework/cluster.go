@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // Node is a member of a test cluster. Its Process is nil before the first start, and is replaced by
@@ -46,20 +48,27 @@ func NewClusterIn(t testing.TB, dir string, n int, settings string) *Cluster {
 	t.Helper()
 	c := &Cluster{T: t, Dir: t.TempDir()}
 	c.ConfigFile = filepath.Join(c.Dir, "cluster.toml")
-	ports := ReservePorts(t, 2*n)
-	var b strings.Builder
-	b.WriteString(settings + "\n")
+	testenv.Must(t, os.WriteFile(c.ConfigFile, []byte(settings+"\n"), 0o600))
 	for i := range n {
-		nd := &Node{ID: fmt.Sprintf("n%d", i+1), Addr: Addr(ports[2*i]), PeerAddr: Addr(ports[2*i+1]), Client: Dial(t, Addr(ports[2*i]))}
-		nd.DataDir = filepath.Join(dir, nd.ID)
-		nd.Args = []string{"serve", "--config", c.ConfigFile, "--node", nd.ID}
-		c.Nodes = append(c.Nodes, nd)
-		fmt.Fprintf(&b, "[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q\n", nd.ID, nd.Addr, nd.PeerAddr, nd.DataDir)
-	}
-	if err := os.WriteFile(c.ConfigFile, []byte(b.String()), 0o600); err != nil {
-		t.Fatal(err)
+		c.ListNode(fmt.Sprintf("n%d", i+1), dir)
 	}
 	return c
+}
+
+// ListNode adds a node to the configuration file, without starting it. Its data directory is in dir.
+func (c *Cluster) ListNode(id, dir string) *Node {
+	nd := c.newNode(id, dir)
+	nd.Args = []string{"serve", "--config", c.ConfigFile, "--node", id}
+	entry := fmt.Sprintf("[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q\n", id, nd.Addr, nd.PeerAddr, nd.DataDir)
+	testenv.Must(c.T, os.WriteFile(c.ConfigFile, []byte(testenv.ReadFile(c.T, c.ConfigFile)+entry), 0o600))
+	return nd
+}
+
+func (c *Cluster) newNode(id, dir string) *Node {
+	addr := ReserveAddr(c.T, 1)
+	nd := &Node{ID: id, Addr: addr, PeerAddr: ReserveAddr(c.T, 1), Client: Dial(c.T, addr), DataDir: filepath.Join(dir, id)}
+	c.Nodes = append(c.Nodes, nd)
+	return nd
 }
 
 // StartCluster starts n nodes with the default settings, and waits until they are ready.
@@ -223,4 +232,22 @@ func (c *Cluster) AwaitFollower(nd *Node) {
 		}
 		return nd.Client.InfoFields()["raft_role"] == "follower"
 	})
+}
+
+// Addresses returns the value of --addr for some nodes.
+func Addresses(nodes ...*Node) string {
+	var all []string
+	for _, nd := range nodes {
+		all = append(all, nd.Addr)
+	}
+	return strings.Join(all, ",")
+}
+
+// StartProxy starts `limitd proxy` and waits until it can resend. It returns its address and the URL of its metrics.
+func StartProxy(t *testing.T, flags ...string) (addr, metrics string) {
+	addr, http := ReserveAddr(t, 1), ReserveAddr(t, 1)
+	Launch(t, t.TempDir(), "proxy "+addr, slices.Concat([]string{"proxy"}, flags, []string{"--listen", addr, "--http-listen", http})...)
+	metrics = "http://" + http + "/metrics"
+	AwaitHTTP(t, metrics, 200, "limitd_proxy_can_resend 1")
+	return addr, metrics
 }

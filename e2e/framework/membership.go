@@ -13,11 +13,8 @@ import (
 // node. It does not start the node.
 func (c *Cluster) NewJoiner(id string, through *Node, flags ...string) *Node {
 	c.T.Helper()
-	ports := ReservePorts(c.T, 2)
-	nd := &Node{ID: id, Addr: Addr(ports[0]), PeerAddr: Addr(ports[1]), Client: Dial(c.T, Addr(ports[0]))}
-	nd.DataDir = filepath.Join(filepath.Dir(c.Nodes[0].DataDir), id)
+	nd := c.newNode(id, filepath.Dir(c.Nodes[0].DataDir))
 	nd.Args = append([]string{"serve", "--node", id, "--listen", nd.Addr, "--peer-listen", nd.PeerAddr, "--data-dir", nd.DataDir, "--join", through.Addr}, flags...)
-	c.Nodes = append(c.Nodes, nd)
 	return nd
 }
 

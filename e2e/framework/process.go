@@ -6,11 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/timing"
 )
 
@@ -24,24 +24,7 @@ type Process struct {
 }
 
 // Output collects what a process prints. It is safe for concurrent use.
-type Output struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-// Write appends p to the output.
-func (o *Output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.b.Write(p)
-}
-
-// String returns the output so far.
-func (o *Output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.b.String()
-}
+type Output = testenv.Output
 
 // Launch starts limitd in dir. When the test ends, the process is killed, and after a failure its last
 // lines are logged under name.

@@ -6,16 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // ReadText returns the contents of a file.
 func ReadText(t *testing.T, path string) string {
 	t.Helper()
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
+	return testenv.ReadFile(t, path)
 }
 
 // ProjectFiles lists the repository's files whose names end in suffix, without dependencies and

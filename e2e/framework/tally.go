@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/testutil/loadgen"
 	"limitd/internal/testutil/timing"
 )
 
@@ -97,36 +98,28 @@ func NeverConnected(err error) bool {
 
 // Load is a set of clients that call one key as fast as they can, each on its own connection.
 type Load struct {
-	stop  chan struct{}
-	wg    sync.WaitGroup
-	mu    sync.Mutex
-	total map[string]*Tally // by the address called
+	clients loadgen.Group
+	mu      sync.Mutex
+	total   map[string]*Tally // by the address called
 }
 
 // StartLoad starts perNode clients for each address.
 func StartLoad(t testing.TB, key string, limit int64, perNode int, addresses ...string) *Load {
-	l := &Load{stop: make(chan struct{}), total: map[string]*Tally{}}
+	l := &Load{total: map[string]*Tally{}}
 	for _, address := range addresses {
 		l.total[address] = &Tally{}
 	}
 	for _, address := range addresses {
 		for range perNode {
 			c := Dial(t, address)
-			l.wg.Go(func() {
-				for {
-					var one Tally
-					ok := one.Call(c, key, limit)
-					l.mu.Lock()
-					l.total[address].Add(one)
-					l.mu.Unlock()
-					select {
-					case <-l.stop:
-						return
-					default:
-					}
-					if !ok && one.Refused["no connection"] > 0 {
-						time.Sleep(5 * time.Millisecond) // nobody listens there: do not spin
-					}
+			l.clients.Loop(0, func(int) {
+				var one Tally
+				ok := one.Call(c, key, limit)
+				l.mu.Lock()
+				l.total[address].Add(one)
+				l.mu.Unlock()
+				if !ok && one.Refused["no connection"] > 0 {
+					time.Sleep(5 * time.Millisecond) // nobody listens there: do not spin
 				}
 			})
 		}
@@ -153,8 +146,7 @@ func (l *Load) Sum() Tally {
 
 // Stop stops the clients and returns their tallies by address.
 func (l *Load) Stop() map[string]*Tally {
-	close(l.stop)
-	l.wg.Wait()
+	l.clients.Stop()
 	return l.total
 }
 

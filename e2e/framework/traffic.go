@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/testutil/loadgen"
 	"limitd/internal/testutil/timing"
 )
 
@@ -46,40 +47,25 @@ func TwoKeys(r *rand.Rand) (string, int64) {
 func StartTraffic(t testing.TB, perNode int, next KeyPicker, nodes ...*Node) *Traffic {
 	t.Helper()
 	tr := &Traffic{t: t, Began: time.Now(), limits: map[string]int64{}, tallies: map[string]*Tally{}, admitted: time.Now()}
-	stop := make(chan struct{})
-	var clients sync.WaitGroup
-	tr.Stop = sync.OnceFunc(func() {
-		close(stop)
-		clients.Wait()
-	})
+	var clients loadgen.Group
+	tr.Stop = clients.Stop
 	t.Cleanup(tr.Stop)
 	for i, nd := range nodes {
 		for j := range perNode {
 			c, rng := Dial(t, nd.Addr), rand.New(rand.NewPCG(uint64(i), uint64(j)))
-			clients.Go(func() { tr.client(c, next, rng, stop) })
+			clients.Loop(Pace, func(int) {
+				key, limit := next(rng)
+				var one Tally
+				one.Call(c, key, limit)
+				tr.Record(key, limit, one)
+				if one.Refused["no connection"] > 0 {
+					time.Sleep(9 * Pace) // nobody listens there
+				}
+			})
 		}
 	}
 	Eventually(t, 20*time.Second, "a limit that is reached, before anything happens", func() bool { return tr.Sum().Denied > 0 })
 	return tr
-}
-
-// client calls until it is told to stop.
-func (tr *Traffic) client(c Client, next KeyPicker, rng *rand.Rand, stop <-chan struct{}) {
-	for {
-		key, limit := next(rng)
-		var one Tally
-		one.Call(c, key, limit)
-		tr.Record(key, limit, one)
-		wait := Pace
-		if one.Refused["no connection"] > 0 {
-			wait *= 10 // nobody listens there
-		}
-		select {
-		case <-stop:
-			return
-		case <-time.After(wait):
-		}
-	}
 }
 
 // Record adds outcomes to the tally of a key.

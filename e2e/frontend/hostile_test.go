@@ -11,8 +11,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"regexp"
-	"strconv"
 	"sync"
 	"syscall"
 	"testing"
@@ -21,6 +19,7 @@ import (
 	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/timing"
+	"limitd/proc"
 )
 
 var hostileFor = flag.Duration("hostile", 5*time.Second, "run TestHostileClients for `DURATION`")
@@ -192,17 +191,7 @@ func askAndNeverRead(t testing.TB, address string) net.Conn {
 // rssAnon is the anonymous memory of a process, in bytes.
 func rssAnon(t testing.TB, pid int) int64 {
 	t.Helper()
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := regexp.MustCompile(`(?m)^RssAnon:\s+(\d+) kB$`).FindSubmatch(text)
-	if m == nil {
-		t.Fatalf("no RssAnon in %s", text)
-	}
-	kb, err := strconv.ParseInt(string(m[1]), 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return kb << 10
+	used, err := proc.Memory(pid, "RssAnon")
+	testenv.Must(t, err)
+	return used
 }

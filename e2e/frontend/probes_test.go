@@ -4,7 +4,6 @@ package frontend
 
 import (
 	"bufio"
-	"fmt"
 	"io"
 	"net"
 	"regexp"
@@ -12,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/nettest"
 )
 
 // asked is a command that a program sends before it works with a server, and what it
@@ -87,13 +88,7 @@ func probe(t *testing.T, address string, list []asked) {
 	c.SetDeadline(time.Now().Add(20 * time.Second))
 	replies := bufio.NewReader(c)
 	for _, a := range list {
-		var b strings.Builder
-		words := strings.Fields(a.command)
-		fmt.Fprintf(&b, "*%d\r\n", len(words))
-		for _, w := range words {
-			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
-		}
-		if _, err := c.Write([]byte(b.String())); err != nil {
+		if _, err := c.Write(nettest.Command(strings.Fields(a.command)...)); err != nil {
 			t.Fatalf("%s: %v", a.command, err)
 		}
 		got, err := rawReply(replies)

@@ -6,40 +6,21 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"limitd/e2e/framework"
-	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/launch"
 )
 
 // launchRedis starts a redis-server and returns its address.
 func launchRedis(t *testing.T, args ...string) string {
-	return launchServer(t, "redis-server", args...)
+	return launch.Redis(t, "redis-server", args...)
 }
 
-func launchServer(t *testing.T, program string, args ...string) string {
-	at := framework.Addr(framework.ReservePorts(t, 1)[0])
-	args = append([]string{"--bind", "127.0.0.1", "--port", framework.PortOf(at), "--save", "", "--dir", t.TempDir()}, args...)
-	framework.LaunchProgram(t, testenv.Program(t, program), nil, t.TempDir(), "redis", args...)
-	r := framework.Dial(t, at)
-	framework.Eventually(t, time.Minute, program, func() bool {
-		err := r.Ping(t.Context()).Err()
-		return err == nil || redis.HasErrorPrefix(err, "NOAUTH")
-	})
-	return at
-}
-
-func nodeWithLibraries(t *testing.T) string {
-	if _, err := os.Stat("node/node_modules"); err != nil {
-		testenv.Missing(t, "needs npm ci --prefix e2e/libraries/node")
-	}
-	return testenv.Program(t, "node")
-}
+func nodeWithLibraries(t *testing.T) string { return framework.NeedNodeJS(t, "e2e/libraries/node") }
 
 // upstashOnRedis serves /pipeline, and /multi-exec without isolation, from a real Redis, which does not know Upstash's shebang flag.
 func upstashOnRedis(t *testing.T) string {

@@ -16,8 +16,8 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/internal/cli/redisimport"
+	"limitd/internal/testutil/launch"
 	"limitd/internal/testutil/testcert"
-	"limitd/internal/testutil/testenv"
 )
 
 // importRun runs `limitd import redis` into one node.
@@ -170,10 +170,8 @@ func importCopiesEveryType(t *testing.T, im importRun) {
 }
 
 func importReportsSkippedKeys(t *testing.T, im importRun) {
-	source := framework.Addr(framework.ReservePorts(t, 1)[0])
-	framework.LaunchProgram(t, testenv.Program(t, "redis-server-8.8"), nil, t.TempDir(), "redis", "--bind", "127.0.0.1", "--port", framework.PortOf(source), "--save", "")
+	source := launch.Redis(t, "redis-server-8.8")
 	from, long := framework.Dial(t, source), "s:"+strings.Repeat("k", 20_000)
-	framework.Eventually(t, time.Minute, "redis-server", func() bool { return from.Ping(t.Context()).Err() == nil })
 	for _, args := range [][]any{
 		{"XADD", "s:stream", "*", "a", 1}, {"SET", "s:string", strings.Repeat("x", 70_000)}, {"SET", long, 1}, {"SET", "s:taken", 1},
 		{"SADD", "s:member", "a", strings.Repeat("x", 2000)}, {"HSETEX", "s:fields", "EX", 1000, "FIELDS", 1, "a", 1}, {"HSET", "s:good", "a", 1},

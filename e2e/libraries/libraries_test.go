@@ -33,9 +33,7 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 	if out, err := exec.Command("go", "-C", "go", "build", "-o", goDriver).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	reference := framework.Addr(framework.ReservePorts(t, 1)[0])
-	framework.LaunchProgram(t, testenv.Program(t, "redis-server"), nil, t.TempDir(), "redis", "--bind", "127.0.0.1", "--port", framework.PortOf(reference), "--save", "")
-	framework.Eventually(t, time.Minute, "redis-server", func() bool { return framework.Dial(t, reference).Ping(t.Context()).Err() == nil })
+	reference := launchRedis(t)
 	c := framework.NewCluster(t, 3, framework.PatientLimits)
 	c.StartAll()
 	follower, second := c.Others(c.Leader())[0], c.Others(c.Leader())[1]

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/launch"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -33,7 +34,7 @@ func forEachDriver(t *testing.T, test func(t *testing.T, source string, start fu
 			if name == "glide" { // its functions use the table server, which Redis lacks
 				server = "valkey-server"
 			}
-			test(t, launchServer(t, server), func(store string) libraryDriver {
+			test(t, launch.Redis(t, server), func(store string) libraryDriver {
 				return framework.StartDriver(t, append(argv, framework.PortOf(store))...)
 			})
 		})

@@ -19,7 +19,6 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/e2e/framework/pages"
-	"limitd/internal/testutil/testenv"
 )
 
 // startSpring runs a Spring Boot application until its health check has reached its store, and returns its URL.
@@ -83,8 +82,7 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 	defer app.Close()
 
 	t.Run("Redis", func(t *testing.T) {
-		port := framework.PortOf(framework.Addr(framework.ReservePorts(t, 1)[0]))
-		framework.LaunchProgram(t, testenv.Program(t, "redis-server"), nil, t.TempDir(), "redis", "--bind", "127.0.0.1", "--port", port, "--save", "")
+		port := framework.PortOf(launchRedis(t))
 		var n gatewayCounts
 		n.exhaust(t, startSpring(t, program, "app="+app.URL, "spring.data.redis.port="+port), func() {})
 		checkPatterns(t, framework.Dial(t, "127.0.0.1:"+port), "Spring Cloud Gateway")

@@ -68,17 +68,13 @@ type litellmGateway struct{}
 
 func (litellmGateway) start(t *testing.T, c *framework.Cluster, provider string) (string, *framework.Process) {
 	c.StartAll()
-	var addrs []string
-	for _, nd := range c.Nodes {
-		addrs = append(addrs, nd.Addr)
-	}
 	config := fmt.Sprintf(`
 model_list: [{ model_name: m, litellm_params: { model: openai/gpt-4o-mini, api_base: %q, api_key: mock } }]
 litellm_settings: { callbacks: limitd.litellm.budgets }
 router_settings: { num_retries: 0, disable_cooldowns: true }
 general_settings: { custom_auth: hooks.auth, master_key: os.environ/LITELLM_MASTER_KEY }
 `, provider)
-	return startLiteLLM(t, config, "LIMITD_ADDR="+strings.Join(addrs, ","), "LIMITD_POLICY=llm", shortLoggingTimeout,
+	return startLiteLLM(t, config, "LIMITD_ADDR="+framework.Addresses(c.Nodes...), "LIMITD_POLICY=llm", shortLoggingTimeout,
 		"LIMITD_USER=gateway", "LIMITD_PASSWORD=change-me", fmt.Sprint("LIMITD_HOLD_SECONDS=", completionTTL.Seconds()))
 }
 

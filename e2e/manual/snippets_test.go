@@ -15,6 +15,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/e2e/framework/pages"
+	"limitd/internal/testutil/nettest"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -28,9 +29,10 @@ func TestPagesRun(t *testing.T) {
 	for _, page := range []string{"clients.md", "clients-reference.md", "../examples/clients/README.md", "security.md"} {
 		all = append(all, pages.Snippets(t, page)...)
 	}
-	node := newLossy(t, c.Nodes[0].Addr, "user:42")
-	proxy := pages.StartProxyCommand(t, "proxy --timeout 20s --addr "+node.address)
-	ports := strings.NewReplacer("6380", framework.PortOf(proxy), "6381", framework.PortOf(node.address))
+	node := &nettest.Lossy{To: c.Nodes[0].Addr, Mark: "user:42"}
+	address := nettest.Start(t, node.Relay)
+	proxy := pages.StartProxyCommand(t, "proxy --timeout 20s --addr "+address)
+	ports := strings.NewReplacer("6380", framework.PortOf(proxy), "6381", framework.PortOf(address))
 	for i := range all {
 		all[i].Code = ports.Replace(all[i].Code)
 	}
@@ -78,16 +80,16 @@ func isCall(s *pages.Snippet) bool {
 
 // losesOne runs the snippet once more, and loses the reply to its call. It is charged once:
 // a direct client does not send it again, and a client of limitd proxy still gets its answer.
-func losesOne(t *testing.T, c *framework.Cluster, s *pages.Snippet, cmds []*exec.Cmd, p *lossy) {
+func losesOne(t *testing.T, c *framework.Cluster, s *pages.Snippet, cmds []*exec.Cmd, p *nettest.Lossy) {
 	for _, cmd := range cmds {
 		flush(c, c.Nodes[2])
-		p.arm()
+		p.Armed.Store(true)
 		timer := time.AfterFunc(time.Minute, func() { cmd.Process.Kill() })
 		out, err := cmd.CombinedOutput()
 		if !timer.Stop() {
 			t.Errorf("with a lost reply it does not end:\n%s", s.Code)
 		}
-		if !p.disarm() {
+		if p.Armed.Swap(false) {
 			t.Errorf("no reply was lost:\n%s", s.Code)
 		}
 		if want := strings.Join(s.ExpectedOutput(), "\n"); s.Page == "clients.md" && strings.TrimSpace(string(out)) != want {

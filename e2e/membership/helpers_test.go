@@ -4,33 +4,12 @@ package membership
 
 import (
 	"encoding/json"
-	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"limitd/e2e/framework"
 )
-
-// listNode adds a node to the configuration file, and returns it; nobody has read that yet.
-func listNode(c *framework.Cluster, id string) *framework.Node {
-	c.T.Helper()
-	ports := framework.ReservePorts(c.T, 2)
-	nd := &framework.Node{ID: id, Addr: framework.Addr(ports[0]), PeerAddr: framework.Addr(ports[1]), Client: framework.Dial(c.T, framework.Addr(ports[0])), DataDir: filepath.Join(c.Dir, id)}
-	nd.Args = []string{"serve", "--config", c.ConfigFile, "--node", id}
-	file, err := os.OpenFile(c.ConfigFile, os.O_APPEND|os.O_WRONLY, 0)
-	if err == nil {
-		_, err = fmt.Fprintf(file, "[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q\n", nd.ID, nd.Addr, nd.PeerAddr, nd.DataDir)
-		file.Close()
-	}
-	if err != nil {
-		c.T.Fatal(err)
-	}
-	c.Nodes = append(c.Nodes, nd)
-	return nd
-}
 
 // isVoter says whether the node asked sees a member with this id as a voter.
 func isVoter(c framework.Client, id string) bool { return c.Members()[id].Is("voter") }

@@ -83,7 +83,7 @@ func TestAListedNodeWaitsUntilItIsTakenIn(t *testing.T) {
 	t.Parallel()
 	c := framework.StartCluster(t, 3)
 	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
-	n4 := listNode(c, "n4")
+	n4 := c.ListNode("n4", c.Dir)
 	c.Start(n4)
 	line := "limitd cluster join n4 " + n4.PeerAddr + " --addr "
 	awaitOutput(c, n4, line)
@@ -105,7 +105,7 @@ func TestAListedNodeWaitsUntilItIsTakenIn(t *testing.T) {
 	c.AwaitVoters(30*time.Second, c.Nodes...)
 	c.Change(c.Nodes[1], "join", "n4", n4.PeerAddr) // done already, and no error
 
-	n5 := listNode(c, "n5")
+	n5 := c.ListNode("n5", c.Dir)
 	plain := n5.Args
 	n5.Args = append(plain[:len(plain):len(plain)], "--join", n4.Addr, "--non-voter")
 	c.Start(n5)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/loadgen"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -99,27 +100,23 @@ func (s *service) redeploy(i int, store endpoint) {
 
 // startUsers starts groups of users. A group makes one request at a time, so the control sees the same order.
 func (s *service) startUsers() {
-	var stopped atomic.Bool
-	var groups sync.WaitGroup
+	var groups loadgen.Group
 	for group := range uint64(3) {
-		groups.Go(func() {
-			random := rand.New(rand.NewPCG(1, group))
-			kinds := []string{"minute", "minute", "minute", "quota", "quota", "quota", "quota", "login", "login", "login", "unlock"}
-			for n := 0; !stopped.Load() && !s.t.Failed(); n++ {
-				// New users keep arriving, so that some are near a limit at every step. Old ones return.
-				user := n/30 + random.IntN(3)
-				if n%4 == 0 {
-					user = random.IntN(user + 1)
-				}
-				s.request(random.IntN(len(s.instances)), kinds[random.IntN(len(kinds))], fmt.Sprint(group, "-", user))
-				time.Sleep(20 * time.Millisecond)
+		random := rand.New(rand.NewPCG(1, group))
+		kinds := []string{"minute", "minute", "minute", "quota", "quota", "quota", "quota", "login", "login", "login", "unlock"}
+		groups.Loop(20*time.Millisecond, func(n int) {
+			// New users keep arriving, so that some are near a limit at every step. Old ones return.
+			user := n/30 + random.IntN(3)
+			if n%4 == 0 {
+				user = random.IntN(user + 1)
+			}
+			s.request(random.IntN(len(s.instances)), kinds[random.IntN(len(kinds))], fmt.Sprint(group, "-", user))
+			if s.t.Failed() {
+				groups.Cancel()
 			}
 		})
 	}
-	s.stop = func() {
-		stopped.Store(true)
-		groups.Wait()
-	}
+	s.stop = groups.Stop
 }
 
 func (s *service) request(i int, kind, user string) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -22,6 +21,7 @@ import (
 	"limitd/e2e/framework/netns"
 	"limitd/e2e/framework/sdktest"
 	"limitd/internal/base/farlink"
+	"limitd/internal/testutil/nettest"
 	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/timing"
 )
@@ -121,11 +121,7 @@ func delayed(t *testing.T, addr string, roundTrip time.Duration) string {
 	if roundTrip == 0 {
 		return addr
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
+	ln := nettest.Listen(t)
 	go farlink.Serve(ln, addr, roundTrip)
 	return ln.Addr().String()
 }

@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -74,16 +73,12 @@ func testWorkersShareAProvider(t *testing.T, nodeDir string) {
 	p := &pausingProvider{rate: rate.NewLimiter(50, 50), served: map[string]int{}}
 	web := httptest.NewServer(p)
 	defer web.Close()
-	var addrs []string
-	for _, nd := range c.Nodes {
-		addrs = append(addrs, nd.Addr)
-	}
 	source, _ := filepath.Abs("../../sdk/python/src")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	var running sync.WaitGroup
 	for _, program := range [][]string{{"node", nodeDir + "/dist/workers.js"}, {"PYTHONPATH=" + source, python, "-B", "python/workers.py"}} {
 		running.Go(func() {
-			out, err := exec.CommandContext(ctx, "env", append(program, strings.Join(addrs, ","), web.URL, key, limit, "10")...).CombinedOutput()
+			out, err := exec.CommandContext(ctx, "env", append(program, framework.Addresses(c.Nodes...), web.URL, key, limit, "10")...).CombinedOutput()
 			if err != nil {
 				t.Errorf("%q: %v\n%s", program, err, out)
 			}

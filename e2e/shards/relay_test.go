@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"limitd/internal/testutil/nettest"
 )
 
 // relays stand before all nodes. They stop limitd shard at each of its steps, and lose replies to the proxy.
@@ -63,21 +65,9 @@ func (sh *shard) letter() string { return sh.Nodes[0].ID[:1] }
 func (rs *relays) cover(s *site, sh *shard) {
 	var addrs []string
 	for _, nd := range sh.Nodes {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		s.t.Cleanup(func() { listener.Close() })
-		addrs = append(addrs, listener.Addr().String())
-		go func() {
-			for {
-				client, err := listener.Accept()
-				if err != nil {
-					return
-				}
-				go rs.serve(s, tls.Server(client, &tls.Config{Certificates: []tls.Certificate{s.cert.Certificate}}), nd.Addr, sh.letter())
-			}
-		}()
+		addrs = append(addrs, nettest.Start(s.t, func(client net.Conn) {
+			rs.serve(s, tls.Server(client, &tls.Config{Certificates: []tls.Certificate{s.cert.Certificate}}), nd.Addr, sh.letter())
+		}))
 	}
 	sh.addr = strings.Join(addrs, ",")
 }
@@ -85,23 +75,22 @@ func (rs *relays) cover(s *site, sh *shard) {
 func (rs *relays) serve(s *site, client net.Conn, addr, letter string) {
 	node, err := tls.Dial("tcp", addr, s.secure)
 	if err != nil {
-		client.Close()
 		return
 	}
 	c := &relayed{client: client}
 	defer rs.links.Delete(c)
-	go forward(client, node, func(reply string) (string, bool) {
+	replies := func(reply []byte) ([]byte, bool) {
 		if c.muted.Load() {
 			rs.lost.Add(1)
-			return "", true
+			return nil, true
 		}
 		name := c.unanswered.Swap(nil)
 		return reply, name == nil || rs.stopAt(s, "after "+*name)
-	})
-	forward(node, client, func(sent string) (string, bool) {
-		name := commandName(sent)
+	}
+	nettest.Join(client, node, func(sent []byte) ([]byte, bool) {
+		name := commandName(string(sent))
 		if name == "" {
-			if strings.Contains(sent, callerSuffix+"\r\n") {
+			if strings.Contains(string(sent), callerSuffix+"\r\n") {
 				rs.links.Store(c, nil)
 			}
 			return sent, true
@@ -109,24 +98,7 @@ func (rs *relays) serve(s *site, client net.Conn, addr, letter string) {
 		name += " at " + letter
 		c.unanswered.Store(&name)
 		return sent, rs.stopAt(s, "before "+name)
-	})
-}
-
-// forward copies what filter returns, until that returns false.
-func forward(to, from net.Conn, filter func(string) (string, bool)) {
-	defer to.Close()
-	defer from.Close()
-	for buffer := make([]byte, 16<<10); ; {
-		n, err := from.Read(buffer)
-		if n == 0 && err != nil {
-			return
-		}
-		text, ok := filter(string(buffer[:n]))
-		if !ok {
-			return
-		}
-		to.Write([]byte(text)) // after an error, the other direction ends
-	}
+	}, replies)
 }
 
 func (rs *relays) stopAt(s *site, name string) bool {

@@ -94,11 +94,7 @@ func (c *cluster) startProxy(caFile string) {
 	for _, n := range c.nodes {
 		addrs = append(addrs, n.RESP())
 	}
-	c.proxy = framework.ReserveAddr(c.t, 1)
-	metrics := framework.ReserveAddr(c.t, 1)
-	framework.Launch(c.t, c.t.TempDir(), "proxy", "proxy", "--addr", strings.Join(addrs, ","),
-		"--cacert", caFile, "--sni", serverName, "--listen", c.proxy, "--http-listen", metrics)
-	framework.AwaitHTTP(c.t, "http://"+metrics+"/metrics", 200, "limitd_proxy_can_resend 1")
+	c.proxy, _ = framework.StartProxy(c.t, "--addr", strings.Join(addrs, ","), "--cacert", caFile, "--sni", serverName)
 }
 
 func (c *cluster) proxyURL() string { return "redis://:" + password + "@" + c.proxy }

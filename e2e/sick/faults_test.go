@@ -7,11 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"syscall"
 	"time"
 
 	"limitd/e2e/framework"
-	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/diskfault"
 	"limitd/jepsen/lab"
 )
 
@@ -44,16 +43,11 @@ var (
 // slowDisk delays the syncs of every file. The lab's Inject would delay only those of one log segment.
 func slowDisk(delay time.Duration) fault {
 	return fault{start: func(c *cluster, n node) {
-		strace := framework.LaunchProgram(c.t, testenv.Program(c.t, "strace"), nil, "", "strace of "+n.ID(),
-			"-f", "-o", "/dev/null", "-p", n.client.InfoFields()["process_id"], "-e", "trace=fsync,fdatasync",
-			"-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", delay.Microseconds()))
-		strace.AwaitLog("attached")
-		c.undo = append(c.undo, func() {
-			strace.Cmd.Process.Signal(syscall.SIGTERM)
-			// strace can miss the signal.
-			framework.Poll(time.Second, func() bool { return !strace.Running() })
-			strace.Kill()
-		})
+		pid := framework.InfoInt(c.t, n.client.InfoFields(), "process_id")
+		undo, err := diskfault.Inject(int(pid), "", fmt.Sprint("fsync,fdatasync:delay_enter=", delay.Microseconds()))
+		must(c.t, err)
+		c.undo = append(c.undo, undo)
+		c.t.Cleanup(undo)
 	}}
 }
 

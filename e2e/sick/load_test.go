@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/loadgen"
 )
 
 // userTimeout is the time after which a user gives up.
@@ -26,7 +28,7 @@ type load struct {
 // startLoad makes rate calls a second, whether or not the earlier ones have returned.
 func startLoad(t *testing.T, name string, rate int, do call) load {
 	var (
-		running sync.WaitGroup
+		running loadgen.Group
 		mu      sync.Mutex
 		all     samples
 	)
@@ -42,27 +44,13 @@ func startLoad(t *testing.T, name string, rate int, do call) load {
 		defer mu.Unlock()
 		all = append(all, sample{due, took, result})
 	}
-	stop := make(chan struct{})
-	running.Go(func() {
-		interval := time.Second / time.Duration(rate)
-		began := time.Now().Add(rand.N(interval)) // so that the loads do not all send at the same instant
-		for n := 0; ; n++ {
-			due := began.Add(time.Duration(n) * interval)
-			select {
-			case <-stop:
-				return
-			case <-time.After(time.Until(due)):
-				running.Go(func() { measure(n, due) })
-			}
-		}
-	})
-	finish := sync.OnceValue(func() samples {
-		close(stop)
-		running.Wait()
+	interval := time.Second / time.Duration(rate)
+	running.Every(interval, time.Now().Add(rand.N(interval)), measure) // so that the loads do not all send at the same instant
+	t.Cleanup(running.Stop)
+	return load{name, func() samples {
+		running.Stop()
 		return all
-	})
-	t.Cleanup(func() { finish() })
-	return load{name, finish}
+	}}
 }
 
 // span is a period of a test.

@@ -3,7 +3,6 @@
 package storage
 
 import (
-	"io"
 	"maps"
 	"net"
 	"os"
@@ -14,38 +13,22 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/nettest"
 )
 
 // relayReplies passes one node's connections on, and calls then once a connection has carried some bytes of replies.
-func relayReplies(t *testing.T, to string, bytes int64, then func()) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	go func() {
-		for {
-			front, err := l.Accept()
-			if err != nil {
-				return
+func relayReplies(t *testing.T, to string, bytes int, then func()) string {
+	return nettest.Start(t, func(front net.Conn) {
+		left := bytes
+		nettest.Relay(front, to, nil, func(b []byte) ([]byte, bool) {
+			if len(b) >= left {
+				front.Write(b[:left])
+				then()
 			}
-			go func() {
-				defer front.Close()
-				back, err := net.Dial("tcp", to)
-				if err != nil {
-					return
-				}
-				go func() {
-					io.Copy(back, front)
-					back.Close()
-				}()
-				if _, err := io.CopyN(front, back, bytes); err == nil {
-					then()
-				}
-			}()
-		}
-	}()
-	return l.Addr().String()
+			left -= len(b)
+			return b, left > 0
+		})
+	})
 }
 
 func TestScheduledBackupsKeepTheGoodOnes(t *testing.T) {

@@ -20,7 +20,7 @@ func TestNodeWhoseDiskFailsStopsAndSaysWhy(t *testing.T) {
 	c := framework.NewCluster(t, 3, "")
 	victim := c.Nodes[0]
 	start := func() {
-		victim.Process = framework.Launch(t, c.Dir, victim.ID, "serve", "--config", c.ConfigFile, "--node", victim.ID, "--data-dir", filepath.Join(d.mount, victim.ID))
+		victim.Process = framework.Launch(t, c.Dir, victim.ID, "serve", "--config", c.ConfigFile, "--node", victim.ID, "--data-dir", filepath.Join(d.Mount, victim.ID))
 	}
 	start()
 	for _, nd := range c.Others(victim) {

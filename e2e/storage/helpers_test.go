@@ -39,7 +39,7 @@ func powerCuts(t *testing.T, settings string) {
 		rounds = 2
 	}
 	d := newDisk(t, "")
-	c := framework.NewClusterIn(t, d.mount, 3, settings+"[limits]\nmin_free_disk = \"16MiB\"")
+	c := framework.NewClusterIn(t, d.Mount, 3, settings+"[limits]\nmin_free_disk = \"16MiB\"")
 	endings(c, rounds, func(round int, answers func(int64)) {
 		answers(int64(100 + 200*round))
 		d.cut()

@@ -14,7 +14,7 @@ func TestThePowerCutOfThisTestLosesWhatWasNotSynced(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t, "")
 	write := func(name string, sync bool) {
-		f, err := os.Create(filepath.Join(d.mount, name))
+		f, err := os.Create(filepath.Join(d.Mount, name))
 		if err == nil {
 			_, err = f.WriteString("kept?")
 		}
@@ -32,10 +32,10 @@ func TestThePowerCutOfThisTestLosesWhatWasNotSynced(t *testing.T) {
 	write("not synced", false)
 	d.cut()
 	d.back()
-	if b, err := os.ReadFile(filepath.Join(d.mount, "synced")); string(b) != "kept?" {
+	if b, err := os.ReadFile(filepath.Join(d.Mount, "synced")); string(b) != "kept?" {
 		t.Errorf("what was synced is lost: %q, %v", b, err)
 	}
-	if b, _ := os.ReadFile(filepath.Join(d.mount, "not synced")); string(b) == "kept?" {
+	if b, _ := os.ReadFile(filepath.Join(d.Mount, "not synced")); string(b) == "kept?" {
 		t.Error("what was not synced survived")
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"limitd/internal/testutil/nettest"
 )
 
 func TestConnectionErrors(t *testing.T) {
@@ -17,11 +19,7 @@ func TestConnectionErrors(t *testing.T) {
 		"invalid reply":                 func(c *net.TCPConn) { io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n") },
 		"timed out waiting for a reply": nil,
 	} {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer ln.Close()
+		ln := nettest.Listen(t)
 		timeout := time.Millisecond
 		if serve != nil {
 			timeout = Timeout
@@ -44,11 +42,7 @@ func TestConnectionErrors(t *testing.T) {
 
 func TestARefusedLoginIsReportedWithSeveralAddresses(t *testing.T) {
 	for command, refusal := range map[string]string{"auth": "WRONGPASS invalid password", "select": "ERR DB index is out of range"} {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer ln.Close()
+		ln := nettest.Listen(t)
 		go redcon.Serve(ln, func(c redcon.Conn, cmd redcon.Command) {
 			switch strings.ToLower(string(cmd.Args[0])) {
 			case "hello":

@@ -3,26 +3,18 @@ package config
 import (
 	"cmp"
 	"fmt"
-	"limitd/internal/auth"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"limitd/internal/auth"
+	"limitd/internal/testutil/testenv"
 )
 
 type values = map[string]string
 
-func tempFile(t *testing.T, text string) string {
-	file := filepath.Join(t.TempDir(), "f")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
 func loadLayers(t *testing.T, doc string, env, flags values) (Resolved, error) {
-	return Source{File: tempFile(t, doc), Node: "n2", Flags: flags, Getenv: func(name string) string { return env[name] }}.Load()
+	return Source{File: testenv.TempFile(t, doc), Node: "n2", Flags: flags, Getenv: func(name string) string { return env[name] }}.Load()
 }
 
 func TestFlagsOverVariablesOverFile(t *testing.T) {
@@ -42,9 +34,9 @@ func TestErrorsNameTheirOrigin(t *testing.T) {
 		"LIMITD_LIMITS_MAX_HOLD: 0s is below":                     {"LIMITD_LIMITS_MAX_HOLD": "0"},
 		`LIMITD_LISTEN: "x" is not host:port`:                     {"LIMITD_LISTEN": "x"},
 		"LIMITD_TLS_CERT: requires tls.key":                       {"LIMITD_TLS_CERT": "x"},
-		"expected 1 to 16 passwords, found 0":                     {"LIMITD_PASSWORDS_FILE": tempFile(t, " \n")},
-		"found 17":                                                {"LIMITD_PASSWORDS_FILE": tempFile(t, strings.Repeat("x\n", 17))},
-		"not UTF-8":                                               {"LIMITD_PASSWORDS_FILE": tempFile(t, "x\x00y\x00")},
+		"expected 1 to 16 passwords, found 0":                     {"LIMITD_PASSWORDS_FILE": testenv.TempFile(t, " \n")},
+		"found 17":                                                {"LIMITD_PASSWORDS_FILE": testenv.TempFile(t, strings.Repeat("x\n", 17))},
+		"not UTF-8":                                               {"LIMITD_PASSWORDS_FILE": testenv.TempFile(t, "x\x00y\x00")},
 		"larger than":                                             {"LIMITD_PASSWORDS_FILE": "/dev/zero"},
 		"f:15: user[0].password_env: PW: the variable is not set": nil,
 	} {
@@ -71,8 +63,8 @@ func TestVariablesDoNotCollide(t *testing.T) {
 
 func TestPasswordSources(t *testing.T) {
 	doc := fmt.Sprintf("requirepass='overridden'\n[[user]]\nname='a:b'\npassword='${X}'\npasswords=['p1','p:2']\npassword_env='PW'\npasswords_file=%q\ncommands=['read']",
-		tempFile(t, "\ufefff1\r\n\r\nf2"))
-	r, err := loadLayers(t, doc, values{"PW": "env", "X": "expanded", "LIMITD_REQUIREPASS": "too"}, values{"requirepass-file": tempFile(t, "fir:st\nsecond\n")})
+		testenv.TempFile(t, "\ufefff1\r\n\r\nf2"))
+	r, err := loadLayers(t, doc, values{"PW": "env", "X": "expanded", "LIMITD_REQUIREPASS": "too"}, values{"requirepass-file": testenv.TempFile(t, "fir:st\nsecond\n")})
 	if err != nil {
 		t.Fatal(err)
 	}

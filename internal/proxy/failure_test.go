@@ -15,6 +15,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/client"
 	"limitd/internal/proxy/pool"
+	"limitd/internal/testutil/nettest"
 	"limitd/resp"
 )
 
@@ -260,7 +261,7 @@ func TestNodeThatRefusesNewConnectionsIsReportedAndStillUsed(t *testing.T) {
 		return func() bool { led := ns.view().led; return len(led) == 1 && led[0].refuses != want }
 	}
 	r.eventually("the node is found", accepts(true))
-	closed := listen(t)
+	closed := nettest.Listen(t)
 	closed.Close()
 	r.nodes[1].behind.Store(closed.Addr().String())
 	r.eventually("the refusal is known", accepts(false))

@@ -15,13 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tidwall/redcon"
-
 	"limitd/fsm"
 	"limitd/internal/client"
 	"limitd/internal/proxy/link"
 	"limitd/internal/service"
 	"limitd/internal/service/admin"
+	"limitd/internal/testutil/nettest"
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 	"limitd/resp"
@@ -83,15 +83,6 @@ func (n *rigNode) Status() admin.Status {
 
 func (n *rigNode) Nodes() []admin.NodeInfo { return nil }
 
-func listen(t *testing.T) net.Listener {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
-	return ln
-}
-
 // newRig starts the nodes and the proxy. configure may be nil.
 func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 	r := &rig{Cluster: testnode.New(t, nil), t: t}
@@ -104,7 +95,7 @@ func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 		configure(&cfg, &nodeCfg)
 	}
 	for i, l := range []*limiter.Limiter{r.Leader, r.Follower} {
-		direct, relay := listen(t), listen(t)
+		direct, relay := nettest.Listen(t), nettest.Listen(t)
 		n := &rigNode{rig: r, direct: direct.Addr().String(), addr: relay.Addr().String()}
 		n.role.Store([]string{"leader", "follower"}[i])
 		n.term.Store(1)
@@ -114,7 +105,7 @@ func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 		n.server = resp.NewFrontEnd(nodeCfg, n.service)
 		t.Cleanup(func() { n.server.Close() })
 		go n.server.Serve(direct)
-		go n.accept(relay)
+		go nettest.Serve(relay, n.relay)
 		r.nodes[i], targets = n, append(targets, client.Target{Host: n.addr})
 	}
 	r.startProxy(cfg)
@@ -127,7 +118,7 @@ func (r *rig) startProxy(cfg Config) {
 	if r.proxy, err = New(cfg); err != nil {
 		t.Fatal(err)
 	}
-	ln := listen(t)
+	ln := nettest.Listen(t)
 	r.addr = ln.Addr().String()
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
@@ -139,7 +130,7 @@ func (r *rig) startProxy(cfg Config) {
 
 // reconfigureFollower restarts the follower with other settings.
 func (r *rig) reconfigureFollower(cfg resp.Config, mode resp.Mode) {
-	server, ln := resp.NewServer(cfg, r.Follower, r.nodes[1]), listen(r.t)
+	server, ln := resp.NewServer(cfg, r.Follower, r.nodes[1]), nettest.Listen(r.t)
 	r.t.Cleanup(func() { server.Close() })
 	go server.ServeMode(ln, mode)
 	before := r.proxy.nodes.view().led
@@ -151,57 +142,27 @@ func (r *rig) reconfigureFollower(cfg resp.Config, mode resp.Mode) {
 	})
 }
 
-func (n *rigNode) accept(ln net.Listener) {
-	for {
-		from, err := ln.Accept()
-		if err != nil {
-			return
-		}
-		go n.relay(from.(*net.TCPConn))
-	}
-}
-
-func (n *rigNode) relay(from *net.TCPConn) {
+func (n *rigNode) relay(from net.Conn) {
 	n.opened.Add(1)
 	defer n.closed.Add(1)
-	defer from.Close()
-	to, err := net.Dial("tcp", n.behind.Load().(string))
-	if err != nil {
-		return
-	}
-	defer to.Close()
 	var loseReply atomic.Bool
-	go func() {
-		defer to.(*net.TCPConn).CloseWrite()
-		for b := make([]byte, 64<<10); ; {
-			size, err := from.Read(b)
-			if err != nil {
-				return
-			}
-			if link.BeginsBatch(b[:size]) {
-				n.batches.Add(1)
-				if decide := n.rig.fate.Load(); decide != nil {
-					f := (*decide)(b[:size])
-					if f == requestLost {
-						return
-					}
-					loseReply.Store(f == replyLost)
-				}
-			}
-			if !n.silent.Load() {
-				to.Write(b[:size])
-			}
+	unlessSilent := func(b []byte) []byte {
+		if n.silent.Load() {
+			return nil
 		}
-	}()
-	for b := make([]byte, 64<<10); ; {
-		size, err := to.Read(b)
-		if err != nil || (loseReply.Load() && string(b[:size]) != link.Waiting) {
-			return
-		}
-		if !n.silent.Load() {
-			from.Write(b[:size])
-		}
+		return b
 	}
+	nettest.Relay(from, n.behind.Load().(string), func(b []byte) ([]byte, bool) {
+		f := arrives
+		if link.BeginsBatch(b) {
+			n.batches.Add(1)
+			if decide := n.rig.fate.Load(); decide != nil {
+				f = (*decide)(b)
+				loseReply.Store(f == replyLost)
+			}
+		}
+		return unlessSilent(b), f != requestLost
+	}, func(b []byte) ([]byte, bool) { return unlessSilent(b), !loseReply.Load() || string(b) == link.Waiting })
 }
 
 // lose gives the next batch that contains a text its fate.
@@ -217,11 +178,7 @@ func (r *rig) lose(f fate, text string) {
 
 func (r *rig) eventually(what string, holds func() bool) {
 	r.t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			r.t.Fatalf("not within %v: %s", patience, what)
-		}
-	}
+	testenv.Poller(patience, time.Millisecond)(r.t, what, holds)
 }
 
 func (r *rig) await(what string, holds func(*view) bool) {
@@ -260,11 +217,7 @@ func (r *rig) deadline() time.Time { return time.Now().Add(patience) }
 // encode turns commands, whose arguments are separated by spaces, into RESP.
 func encode(commands ...string) (b []byte) {
 	for _, command := range commands {
-		args := strings.Split(command, " ")
-		b = redcon.AppendArray(b, len(args))
-		for _, arg := range args {
-			b = redcon.AppendBulkString(b, arg)
-		}
+		b = append(b, nettest.Command(strings.Split(command, " ")...)...)
 	}
 	return b
 }

@@ -9,6 +9,7 @@ import (
 
 	"limitd/internal/client"
 	"limitd/internal/proxy/link"
+	"limitd/internal/testutil/nettest"
 )
 
 var (
@@ -185,19 +186,11 @@ func TestBatchInDoubtStaysInItsHistory(t *testing.T) {
 
 func TestOneAddressLeadsToTwoNodes(t *testing.T) {
 	r := newRig(t, nil)
-	balancer := listen(t)
-	go func() {
-		for i := 1; ; i++ {
-			from, err := balancer.Accept()
-			if err != nil {
-				return
-			}
-			go r.nodes[i%2].relay(from.(*net.TCPConn))
-		}
-	}()
+	var turn atomic.Int64
+	balancer := nettest.Start(t, func(from net.Conn) { r.nodes[turn.Add(1)%2].relay(from) })
 	r.stop()
 	cfg := r.proxy.cfg
-	cfg.Targets = func() ([]client.Target, error) { return []client.Target{{Host: balancer.Addr().String()}}, nil }
+	cfg.Targets = func() ([]client.Target, error) { return []client.Target{{Host: balancer}}, nil }
 	r.startProxy(cfg)
 	r.awaitWarm()
 

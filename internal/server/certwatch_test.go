@@ -18,6 +18,7 @@ import (
 	"limitd/internal/service"
 	"limitd/internal/service/metrics"
 	"limitd/internal/testutil/testcert"
+	"limitd/internal/testutil/testenv"
 )
 
 const (
@@ -34,7 +35,7 @@ type watched struct {
 	ca      *testcert.Cert
 	dir     string
 	onDisk  config.Config // what SIGHUP reads
-	output  sharedLog
+	output  testenv.Output
 	hangups chan os.Signal
 }
 

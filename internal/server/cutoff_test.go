@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"path/filepath"
 	"slices"
@@ -13,8 +12,10 @@ import (
 
 	"limitd/algo"
 	"limitd/cluster"
+	"limitd/internal/testutil/clitest"
+	"limitd/internal/testutil/nettest"
+	"limitd/internal/testutil/testenv"
 	"limitd/limiter"
-	"limitd/proc/ports"
 )
 
 // handClock is a machine's time that the test moves on top of the real one.
@@ -66,18 +67,11 @@ func (n *testNode) takeCost(key string, l algo.Limit, cost int64) limiter.Call {
 	return c.Calls[0]
 }
 
-func shortly(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within 10 s: %s", what)
-		}
-	}
-}
+var shortly = testenv.Poller(10*time.Second, 5*time.Millisecond)
 
 // gate is the way to one node's peer port; while it is shut nothing reaches it.
 type gate struct {
-	ln     net.Listener
+	addr   string
 	target string
 	mu     sync.Mutex
 	shut   bool
@@ -85,41 +79,17 @@ type gate struct {
 }
 
 func newGate(t *testing.T, target string) *gate {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	g := &gate{ln: ln, target: target}
-	t.Cleanup(func() {
-		ln.Close()
-		g.set(true)
-	})
-	go func() {
-		for {
-			in, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			out, err := net.Dial("tcp", target)
-			g.mu.Lock()
-			if err != nil || g.shut {
-				in.Close()
-				if err == nil {
-					out.Close()
-				}
-			} else {
-				g.conns = append(g.conns, in, out)
-				for _, way := range [][2]net.Conn{{in, out}, {out, in}} {
-					go func() {
-						io.Copy(way[0], way[1])
-						way[0].Close()
-					}()
-				}
-			}
-			g.mu.Unlock()
+	g := &gate{target: target}
+	t.Cleanup(func() { g.set(true) })
+	g.addr = nettest.Start(t, func(in net.Conn) {
+		g.mu.Lock()
+		shut := g.shut
+		g.conns = append(g.conns, in)
+		g.mu.Unlock()
+		if !shut {
+			nettest.Relay(in, target, nil, nil)
 		}
-	}()
+	})
 	return g
 }
 
@@ -135,25 +105,14 @@ func (g *gate) set(shut bool) {
 	}
 }
 
-// freeAddress is a loopback address that nobody else gets until the test ends.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	r, err := ports.Reserve(ports.Loopback, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(r.Close)
-	return fmt.Sprintf("127.0.0.1:%d", r.Port)
-}
-
 // TestAFollowerCutOffForAnHourDeniesNothingFromOldState: while a follower is
 // away the key is reset, so what it remembers is no reason to deny.
 func TestAFollowerCutOffForAnHourDeniesNothingFromOldState(t *testing.T) {
 	gates := make([]*gate, 3)
 	seen := make([]cluster.Member, 3) // as the others reach it
 	for i := range seen {
-		gates[i] = newGate(t, freeAddress(t))
-		seen[i] = cluster.Member{ID: fmt.Sprintf("n%d", i+1), Resp: fmt.Sprintf("127.0.0.1:%d", i+1), Peer: gates[i].ln.Addr().String()}
+		gates[i] = newGate(t, clitest.FreeAddress(t))
+		seen[i] = cluster.Member{ID: fmt.Sprintf("n%d", i+1), Resp: fmt.Sprintf("127.0.0.1:%d", i+1), Peer: gates[i].addr}
 	}
 	clock := handClock{new(atomic.Int64)} // one machine
 	dir := t.TempDir()

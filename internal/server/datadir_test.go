@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"limitd/cluster"
+	"limitd/internal/testutil/clitest"
 )
 
 func TestNodeIDIsKept(t *testing.T) {
@@ -41,7 +42,7 @@ func TestDataOfAnotherNodeAreRefused(t *testing.T) {
 // another id, under which nothing would start it any more.
 func TestADirectoryMadeWithAFileKeepsItsID(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "n1")
-	n, err := cluster.Open(cluster.Config{ID: "n1", Members: []cluster.Member{{ID: "n1", Peer: freeAddress(t)}}, DataDir: dir}, nil)
+	n, err := cluster.Open(cluster.Config{ID: "n1", Members: []cluster.Member{{ID: "n1", Peer: clitest.FreeAddress(t)}}, DataDir: dir}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -15,46 +14,25 @@ import (
 	"limitd/cluster"
 	"limitd/internal/client"
 	"limitd/internal/config"
+	"limitd/internal/testutil/clitest"
+	"limitd/internal/testutil/nettest"
 )
 
 // answersWith is a member that answers every command with reply, except for the
 // client library's HELLO; without a reply it never answers. It returns its address
 // and the commands.
 func answersWith(t *testing.T, reply string) (addr string, asked <-chan string) {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
 	commands := make(chan string, 100)
-	go func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			t.Cleanup(func() { c.Close() })
-			go func() {
-				b := make([]byte, 1<<10)
-				for {
-					n, err := c.Read(b)
-					switch got := string(b[:n]); {
-					case err != nil:
-						return
-					case strings.Contains(strings.ToLower(got), "hello"):
-						io.WriteString(c, "-ERR unknown command 'HELLO'\r\n")
-					default:
-						commands <- got
-						if reply != "" {
-							io.WriteString(c, reply+"\r\n")
-						}
-					}
-				}
-			}()
+	return nettest.StartRESP(t, func(_ net.Conn, args []string) string {
+		if strings.EqualFold(args[0], "hello") {
+			return "-ERR unknown command 'HELLO'\r\n"
 		}
-	}()
-	return ln.Addr().String(), commands
+		commands <- strings.Join(args, " ")
+		if reply == "" {
+			return ""
+		}
+		return reply + "\r\n"
+	}), commands
 }
 
 func TestJoinSaysWhoAndWhere(t *testing.T) {
@@ -68,7 +46,7 @@ func TestJoinSaysWhoAndWhere(t *testing.T) {
 		if nonVoter {
 			want = append(want, "NONVOTER")
 		}
-		words := slices.DeleteFunc(strings.Fields(<-asked), func(s string) bool { return s[0] == '*' || s[0] == '$' })
+		words := strings.Fields(<-asked)
 		if !slices.Equal(words, want) {
 			t.Errorf("it sent %q, want %q", words, want)
 		}
@@ -98,7 +76,7 @@ func TestOnlyADecisionEndsJoining(t *testing.T) {
 			t.Errorf("%s: %v, want final: %q", c.reply, err, c.final)
 		}
 	}
-	j := &joiner{member: client.Client{Addr: freeAddress(t)}, peer: "127.0.0.1:7384", log: slog.New(slog.DiscardHandler)}
+	j := &joiner{member: client.Client{Addr: clitest.FreeAddress(t)}, peer: "127.0.0.1:7384", log: slog.New(slog.DiscardHandler)}
 	if err := j.ask(context.Background(), "n4-0a1b2c3d", false); err == nil || errors.Is(err, cluster.ErrJoinRefused) {
 		t.Errorf("nobody listens: %v, want an error that passes", err)
 	}

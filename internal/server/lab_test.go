@@ -12,6 +12,7 @@ import (
 
 	"limitd/cluster"
 	"limitd/internal/config"
+	"limitd/internal/testutil/clitest"
 	"limitd/trace"
 )
 
@@ -30,7 +31,7 @@ func TestANodeOfTheLabTracesAndTakesSnapshots(t *testing.T) {
 	dir := t.TempDir()
 	lab := Lab{Trace: filepath.Join(dir, "n1.jsonl"), SnapshotEvery: 8}
 	cfg := config.Default()
-	self := config.Node{ID: "n1", RESP: freeAddress(t), Peer: freeAddress(t), Data: filepath.Join(dir, "data")}
+	self := config.Node{ID: "n1", RESP: clitest.FreeAddress(t), Peer: clitest.FreeAddress(t), Data: filepath.Join(dir, "data")}
 	cfg.Nodes = []config.Node{self}
 	r := redis.NewClient(&redis.Options{Addr: self.RESP, Protocol: 2, DisableIdentity: true, MaxRetries: -1})
 	t.Cleanup(func() { r.Close() })

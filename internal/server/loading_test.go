@@ -15,6 +15,7 @@ import (
 
 	"limitd/cluster"
 	"limitd/internal/config"
+	"limitd/internal/testutil/clitest"
 	"limitd/limiter"
 	"limitd/resp"
 )
@@ -24,7 +25,7 @@ func startingServer(t *testing.T) (*server, net.Listener, *redis.Client) {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	cfg := config.Default()
-	self := config.Node{ID: "n1", RESP: "127.0.0.1:0", Peer: freeAddress(t), Data: filepath.Join(t.TempDir(), "n1")}
+	self := config.Node{ID: "n1", RESP: "127.0.0.1:0", Peer: clitest.FreeAddress(t), Data: filepath.Join(t.TempDir(), "n1")}
 	cfg.Nodes = []config.Node{self}
 	s := newServer(log)
 	var err error

@@ -17,6 +17,7 @@ import (
 
 	"limitd/cluster"
 	"limitd/internal/config"
+	"limitd/internal/testutil/testenv"
 	"limitd/jepsen/sim"
 	"limitd/jepsen/workload"
 	"limitd/limiter"
@@ -30,7 +31,7 @@ type scenario struct {
 	*testing.T
 	config config.Config // of the nodes that start from now on
 	nodes  []*simNode
-	log    sharedLog
+	log    testenv.Output
 
 	running sync.WaitGroup // the servers, including killed ones that are still closing
 }
@@ -116,12 +117,7 @@ func (sc *scenario) start(nodes ...*simNode) {
 
 func (sc *scenario) await(what string, ok func() bool) {
 	sc.Helper()
-	const patience = 30 * time.Second
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			sc.Fatalf("not within %v: %s", patience, what)
-		}
-	}
+	testenv.Poller(30*time.Second, 10*time.Millisecond)(sc, what, ok)
 }
 
 // roles returns the leader and the other running nodes. A deposed leader that has not yet
@@ -319,22 +315,4 @@ func (n *simNode) must(command ...string) any {
 		n.sc.Fatalf("%s at %s: %v", command, n.ID, err)
 	}
 	return reply
-}
-
-// sharedLog collects the log of all nodes, which is shown if the scenario fails.
-type sharedLog struct {
-	mu    sync.Mutex
-	lines strings.Builder
-}
-
-func (l *sharedLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.lines.Write(b)
-}
-
-func (l *sharedLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.lines.String()
 }

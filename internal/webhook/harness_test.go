@@ -17,6 +17,7 @@ import (
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 )
@@ -206,14 +207,7 @@ func (rec *receiver) await(want string) []request {
 	return rec.all()
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("timed out: ", what)
-		}
-	}
-}
+var eventually = testenv.Poller(30*time.Second, time.Millisecond)
 
 func numbered(prefix string, n int) (names []string) {
 	for i := range n {

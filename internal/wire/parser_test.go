@@ -10,10 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testutil/wiretest"
-
 	"github.com/tidwall/redcon"
 	"pgregory.net/rapid"
+
+	"limitd/internal/testutil/nettest"
+	"limitd/internal/testutil/wiretest"
 )
 
 var testBounds = Bounds{Args: 1024, ArgBytes: 64 << 10, RequestBytes: 1 << 20}
@@ -326,10 +327,4 @@ func checkWork(t failer, b Bounds, input []byte, how uint8) {
 	}
 }
 
-func commandBytes(args ...string) []byte {
-	b := redcon.AppendArray(nil, len(args))
-	for _, a := range args {
-		b = redcon.AppendBulkString(b, a)
-	}
-	return b
-}
+var commandBytes = nettest.Command

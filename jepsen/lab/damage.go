@@ -12,7 +12,7 @@ func (n *node) Wipe() error {
 		return fmt.Errorf("%s runs: its disk is not wiped", n.id)
 	}
 	if n.disk != nil {
-		if err := n.disk.back(); err != nil {
+		if err := n.disk.Back(); err != nil {
 			return err
 		}
 	}
@@ -26,7 +26,7 @@ func (n *node) Damage(d Damage) error {
 		return fmt.Errorf("%s runs: its files are not damaged", n.id)
 	}
 	if n.disk != nil {
-		if err := n.disk.back(); err != nil {
+		if err := n.disk.Back(); err != nil {
 			return err
 		}
 	}

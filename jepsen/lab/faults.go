@@ -2,11 +2,14 @@ package lab
 
 import (
 	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
-	"strings"
+	"syscall"
 	"time"
 
 	"limitd/internal/base/osutil"
+	"limitd/internal/testutil/diskfault"
 )
 
 // CPU bounds the processor time of the node's processes, also of later ones.
@@ -24,31 +27,38 @@ func (n *node) PowerCut() error {
 	if n.disk == nil {
 		return n.l.Able(DiskFull)
 	}
-	return errors.Join(n.disk.thaw(), n.disk.cut(), n.Kill())
+	return errors.Join(n.disk.Thaw(), n.disk.Cut(), n.Kill())
 }
 
 func (n *node) Fill(leave int64) error {
 	if n.disk == nil {
 		return n.l.Able(DiskFull)
 	}
-	return n.disk.fill(leave)
+	return n.disk.Fill(leave)
 }
 
 func (n *node) Drain() error {
 	if n.disk == nil {
 		return n.l.Able(DiskFull)
 	}
-	return n.disk.drain()
+	return n.disk.Drain()
 }
 
 func (n *node) Stall(on bool) error {
 	if n.disk == nil {
 		return n.l.Able(DiskFull)
 	}
-	if on {
-		return n.disk.freeze()
+	if !on {
+		return n.disk.Thaw()
 	}
-	return n.disk.thaw()
+	st, err := os.Stat(n.disk.Image)
+	if err == nil {
+		err = tellGuard("thaw", fmt.Sprint(st.Sys().(*syscall.Stat_t).Ino, " ", n.disk.Image))
+	}
+	if err != nil {
+		return err
+	}
+	return n.disk.Freeze()
 }
 
 func (n *node) Inject(spec string) error {
@@ -60,13 +70,12 @@ func (n *node) Inject(spec string) error {
 	if err := n.l.Able(SlowDisk); err != nil {
 		return err
 	}
-	call, _, _ := strings.Cut(spec, ":")
-	t, err := attach(p.PID(), n.raftLog(), call, spec)
+	undo, err := diskfault.Inject(p.PID(), n.raftLog(), spec)
 	if err != nil {
 		return err
 	}
 	n.mu.Lock()
-	n.tracer = t
+	n.tracer = undo
 	n.mu.Unlock()
 	return nil
 }
@@ -83,11 +92,11 @@ func (n *node) raftLog() string {
 // let ends what Inject began.
 func (n *node) let() {
 	n.mu.Lock()
-	t := n.tracer
+	undo := n.tracer
 	n.tracer = nil
 	n.mu.Unlock()
-	if t != nil {
-		t.end()
+	if undo != nil {
+		undo()
 	}
 }
 

@@ -151,22 +151,10 @@ func exchange(c net.Conn, line string, d time.Duration) (string, error) {
 	return strings.TrimSpace(said), err
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 // eventually polls until a thing is so.
-func eventually(t *testing.T, what string, so func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !so(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not so after 30 s: %s", what)
-		}
-	}
-}
+var eventually = testenv.Poller(30*time.Second, 5*time.Millisecond)
 
 func TestANodeThatEndsIsNoticedAndLogged(t *testing.T) {
 	l := open(t, Options{Nodes: 1, Proxy: true})

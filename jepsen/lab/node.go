@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"limitd/internal/testutil/diskfault"
 	"limitd/proc"
 )
 
@@ -22,17 +23,17 @@ type node struct {
 
 	id    string
 	l     *lab
-	disk  *disk      // nil: the data lies in a plain directory
-	clock *wallClock // nil: the machine's
-	quota *quota     // nil: none
-	log   string     // file of what its processes print
+	disk  *diskfault.Disk // nil: the data lies in a plain directory
+	clock *wallClock      // nil: the machine's
+	quota *quota          // nil: none
+	log   string          // file of what its processes print
 
 	mu     sync.Mutex
 	p      *proc.Process
-	paused bool // p is
-	older  bool // p is the older binary's
-	tracer *tracer
-	tight  bool // the quota has a bound
+	paused bool   // p is
+	older  bool   // p is the older binary's
+	tracer func() // ends what Inject began
+	tight  bool   // the quota has a bound
 }
 
 func (n *node) ID() string   { return n.id }
@@ -74,7 +75,7 @@ func (n *node) start(binary string, older bool, args []string) error {
 	defer n.mu.Unlock()
 	n.restarted, n.started = n.started, true
 	if n.disk != nil {
-		if err := n.disk.back(); err != nil {
+		if err := n.disk.Back(); err != nil {
 			return err
 		}
 	}
@@ -166,7 +167,7 @@ func (n *node) heal() error {
 		err = n.CPU(0)
 	}
 	if n.disk != nil {
-		err = errors.Join(err, n.disk.heal())
+		err = errors.Join(err, n.disk.Heal())
 	}
 	if n.clock != nil {
 		n.clock.drift(1)
@@ -181,14 +182,14 @@ func (n *node) up() (process, disk bool) {
 	defer n.mu.Unlock()
 	restarted := n.restarted
 	n.restarted = false
-	return p != nil && !restarted && !n.paused && !n.tight, n.tracer == nil && (n.disk == nil || n.disk.well())
+	return p != nil && !restarted && !n.paused && !n.tight, n.tracer == nil && (n.disk == nil || n.disk.Well())
 }
 
 // close ends the node and gives back what it had.
 func (n *node) close() error {
 	err := errors.Join(n.heal(), n.Kill())
 	if n.disk != nil {
-		err = errors.Join(err, n.disk.detach())
+		err = errors.Join(err, n.disk.Close())
 	}
 	if n.quota != nil {
 		err = errors.Join(err, n.quota.close())

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/internal/base/peertls"
+	"limitd/internal/testutil/diskfault"
 	"limitd/jepsen/history"
 )
 
@@ -106,7 +107,7 @@ func (n *node) furnish() (err error) {
 	if n.l.unable[DiskFull] != nil {
 		err = os.MkdirAll(data, 0o700)
 	} else {
-		n.disk, err = newDisk(filepath.Join(o.Dir, "disk", n.id+".img"), data)
+		n.disk, err = diskfault.New(filepath.Join(o.Dir, "disk", n.id+".img"), data, 512<<20)
 	}
 	if err == nil && n.l.unable[WallTime] == nil {
 		n.clock, err = newWallClock(filepath.Join(o.Dir, "clock", n.id))

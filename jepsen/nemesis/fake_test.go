@@ -1,7 +1,6 @@
 package nemesis
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"limitd/internal/testutil/memnet"
+	"limitd/internal/testutil/nettest"
 	"limitd/jepsen/history"
 	"limitd/jepsen/lab"
 )
@@ -206,30 +206,12 @@ func (l *fakeLab) Dial(id string, _ lab.Port, _ time.Duration) (net.Conn, error)
 		return nil, errors.New("nobody")
 	}
 	here, there := memnet.Pipe()
-	go func() {
-		defer there.Close()
-		for in := bufio.NewReader(there); ; {
-			var args []string
-			var n, size int
-			if _, err := fmt.Fscanf(in, "*%d\r\n", &n); err != nil || n < 1 || n > 10 {
-				return
-			}
-			for range n {
-				if _, err := fmt.Fscanf(in, "$%d\r\n", &size); err != nil || size < 0 || size > 100 {
-					return
-				}
-				b := make([]byte, size+2)
-				io.ReadFull(in, b)
-				args = append(args, string(b[:size]))
-			}
-			if args[0] == "EVAL" {
-				time.Sleep(50 * time.Millisecond) // or a flood would keep virtual time from passing
-			}
-			if _, err := io.WriteString(there, l.answer(id, args)); err != nil {
-				return
-			}
+	go nettest.Answer(there, func(args []string) string {
+		if args[0] == "EVAL" {
+			time.Sleep(50 * time.Millisecond) // or a flood would keep virtual time from passing
 		}
-	}()
+		return l.answer(id, args)
+	})
 	return here, nil
 }
 

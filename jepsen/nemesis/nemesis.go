@@ -22,6 +22,7 @@ import (
 	"limitd/jepsen/history"
 	"limitd/jepsen/lab"
 	"limitd/jepsen/workload"
+	"limitd/proc"
 )
 
 // Part of a lab that a nemesis has to itself: two that take the same part are not at
@@ -211,11 +212,4 @@ func (e *Env) wait(ctx context.Context, least, most time.Duration) bool {
 	return sleep(ctx, least+time.Duration(e.Rand.Int64N(int64(most-least)+1)))
 }
 
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
+var sleep = proc.Sleep

@@ -13,6 +13,7 @@ import (
 
 	"limitd/jepsen/history"
 	"limitd/jepsen/workload"
+	"limitd/proc"
 )
 
 // client has one connection at a time, to one of its nodes.
@@ -204,10 +205,4 @@ func (c *client) readTotals(ctx context.Context, policy string, number int64) er
 	return nil
 }
 
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
-}
+var sleep = proc.Sleep

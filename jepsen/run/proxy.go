@@ -7,26 +7,23 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"net/http"
 	"regexp"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/testutil/launch"
 	"limitd/jepsen/history"
 	"limitd/jepsen/lab"
 	"limitd/jepsen/workload"
-	"limitd/proc"
 )
 
 // proxy is a process of limitd proxy. It reaches each node through a relay on loopback, which follows
 // the node to a new address, and which breaks some connections so that every run has resends.
 type proxy struct {
-	process      *proc.Process
-	listen, http string
+	*launch.Proxy
 
 	stopRelays context.CancelFunc
 	relays     sync.WaitGroup
@@ -39,13 +36,9 @@ const (
 )
 
 // startProxy returns when the proxy knows a leader. With breaking unset, the relays only relay.
-func (r *runner) startProxy(breaking bool) (*proxy, error) {
-	own, err := proc.FreeAddrs(2)
-	if err != nil {
-		return nil, err
-	}
+func (r *runner) startProxy(breaking bool) (_ *proxy, err error) {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &proxy{listen: own[0], http: own[1], stopRelays: stop}
+	p := &proxy{stopRelays: stop}
 	var addrs []string
 	for _, n := range r.lab.Nodes() {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -62,19 +55,10 @@ func (r *runner) startProxy(breaking bool) (*proxy, error) {
 			}
 		})
 	}
-	p.process, err = proc.Start("proxy", history.LogFile(r.o.Dir, "proxy"), nil, r.o.Binary,
-		"proxy", "--addr", strings.Join(addrs, ","), "--listen", p.listen, "--http-listen", p.http)
+	p.Proxy, err = launch.StartProxy(ctx, r.o.Binary, history.LogFile(r.o.Dir, "proxy"), addrs)
 	if err != nil {
 		stop()
 		return nil, err
-	}
-	ready := func(context.Context) error {
-		_, err := p.get("/readyz")
-		return err
-	}
-	if err := proc.Await(ctx, "the proxy to find a leader", drainTime, ready, p.process); err != nil {
-		stop()
-		return nil, errors.Join(err, p.process.Kill())
 	}
 	return p, nil
 }
@@ -121,34 +105,21 @@ func (p *proxy) relay(conn net.Conn, dial func() (net.Conn, error), breaking boo
 
 // dialer connects to the proxy as a user.
 func (p *proxy) dialer(user string) func(*rand.Rand) (net.Conn, error) {
-	dial := workload.Dialer(func(_ string, d time.Duration) (net.Conn, error) { return net.DialTimeout("tcp", p.listen, d) }).As(user)
+	dial := workload.Dialer(func(_ string, d time.Duration) (net.Conn, error) { return net.DialTimeout("tcp", p.Addr, d) }).As(user)
 	return func(*rand.Rand) (net.Conn, error) { return dial("", time.Second) }
-}
-
-func (p *proxy) get(path string) ([]byte, error) {
-	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	reply, err := client.Get("http://" + p.http + path)
-	if err != nil {
-		return nil, err
-	}
-	defer reply.Body.Close()
-	if reply.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s", path, reply.Status)
-	}
-	return io.ReadAll(reply.Body)
 }
 
 var resendsMetric = regexp.MustCompile(`(?m)^limitd_proxy_resends_total (\d+)$`)
 
 // stop ends the proxy, and returns what it has done. An error is the proxy's fault.
 func (p *proxy) stop() (did history.Proxy, err error) {
-	metrics, err := p.get("/metrics")
-	if m := resendsMetric.FindSubmatch(metrics); m != nil {
-		did.Resends, err = strconv.ParseInt(string(m[1]), 10, 64)
+	metrics, err := p.Get("/metrics")
+	if m := resendsMetric.FindStringSubmatch(metrics); m != nil {
+		did.Resends, err = strconv.ParseInt(m[1], 10, 64)
 	}
-	if stopErr := p.process.Stop(); stopErr != nil {
+	if stopErr := p.Stop(); stopErr != nil {
 		err = errors.Join(err, stopErr)
-	} else if code := p.process.ExitCode(); code != 0 {
+	} else if code := p.ExitCode(); code != 0 {
 		err = errors.Join(err, fmt.Errorf("it ended with code %d", code))
 	}
 	p.stopRelays()

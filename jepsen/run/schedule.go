@@ -13,6 +13,7 @@ import (
 
 	"limitd/jepsen/history"
 	"limitd/jepsen/nemesis"
+	"limitd/proc"
 )
 
 // Period is one period of the schedule, a line of schedule.jsonl: faults together, then
@@ -150,9 +151,4 @@ func (r *runner) together(ctx context.Context, p plan, stream uint64) error {
 	return all
 }
 
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
+var pause = proc.Sleep

@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
+
+	"limitd/proc/nodes"
 )
 
 // Times for which clients wait.
@@ -40,17 +41,7 @@ func (d Dialer) Info(node string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return infoFields(text), nil
-}
-
-func infoFields(text any) map[string]string {
-	fields := map[string]string{}
-	for line := range strings.Lines(fmt.Sprint(text)) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
-			fields[name] = value
-		}
-	}
-	return fields
+	return nodes.ParseInfo(fmt.Sprint(text)), nil
 }
 
 // Leader is the node that says it leads in the highest term, "" if none does.

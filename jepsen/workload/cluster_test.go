@@ -14,8 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/testutil/testenv"
 	"limitd/jepsen/history"
 	"limitd/proc"
+	"limitd/proc/nodes"
 	"limitd/trace"
 )
 
@@ -34,40 +36,15 @@ func startCluster(t *testing.T) *cluster {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	config := "[raft]\nheartbeat = \"300ms\"\nelection = \"300ms\"\nlease = \"300ms\"\n[limits]\nmin_free_disk = \"1MiB\"\n"
-	nodes := []string{"n1", "n2", "n3"}
-	addrs, err := proc.FreeAddrs(6)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, n := range nodes {
-		c.resp[n] = addrs[i]
-		config += fmt.Sprintf("[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q\n", n, addrs[i], addrs[3+i], filepath.Join(c.dir, "data", n))
-	}
-	file := filepath.Join(c.dir, "limitd.toml")
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, d := range []string{"data", "trace", "log"} {
-		if err := os.Mkdir(filepath.Join(c.dir, d), 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, n := range nodes {
-		log := history.LogFile(c.dir, n)
-		p, err := proc.Start(n, log, nil, binary, "serve", "--config", file, "--node", n, "--trace", history.TraceFile(c.dir, n))
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.proc[n] = p
-		t.Cleanup(func() {
-			if err := p.Kill(); err != nil {
-				t.Error(err)
-			}
-			if t.Failed() {
-				b, _ := os.ReadFile(log)
-				t.Logf("%s printed\n%s", n, b)
-			}
-		})
+	testenv.Must(t, os.Mkdir(filepath.Join(c.dir, "trace"), 0o700))
+	all, err := nodes.New(nodes.Config{Dir: c.dir, Program: binary, Settings: config,
+		Args: func(n *nodes.Node) []string { return []string{"--trace", history.TraceFile(c.dir, n.ID)} }})
+	testenv.Must(t, err)
+	t.Cleanup(func() { all.Stop() })
+	_, err = all.Start(t.Context())
+	testenv.Must(t, err)
+	for _, n := range all.Nodes {
+		c.resp[n.ID], c.proc[n.ID] = n.Addr, n.Proc
 	}
 	return c
 }

@@ -3,18 +3,15 @@
 package workload
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"limitd/internal/testutil/nettest"
 	"limitd/jepsen/history"
 )
 
@@ -41,45 +38,16 @@ func (f *fake) dial(node string, _ time.Duration) (net.Conn, error) {
 
 // serve answers RL.TRACE and SELECT with OK by itself.
 func (f *fake) serve(node string, c net.Conn) {
-	defer c.Close()
-	in := bufio.NewReaderSize(c, 64<<10) // takes a whole write, so that nobody waits for the other
-	for {
-		cmd, err := readCommand(in)
-		if err != nil {
-			return
+	nettest.Answer(c, func(cmd []string) string {
+		if cmd[0] == "RL.TRACE" || cmd[0] == "SELECT" {
+			return "+OK\r\n"
 		}
-		reply := "+OK\r\n"
-		if cmd[0] != "RL.TRACE" && cmd[0] != "SELECT" {
-			reply = f.answer(node, cmd)
-		}
+		reply := f.answer(node, cmd)
 		if reply == "" {
-			return
+			c.Close()
 		}
-		if _, err := io.WriteString(c, reply); err != nil {
-			return
-		}
-	}
-}
-
-func readCommand(in *bufio.Reader) (cmd []string, err error) {
-	number := func() int {
-		var line string
-		if line, err = in.ReadString('\n'); err != nil {
-			return 0
-		}
-		var n int
-		n, err = strconv.Atoi(strings.TrimSpace(line[1:]))
-		return n
-	}
-	n := number()
-	for i := 0; i < n && err == nil; i++ {
-		b := make([]byte, number()+2)
-		if err == nil {
-			_, err = io.ReadFull(in, b)
-		}
-		cmd = append(cmd, string(b[:len(b)-2]))
-	}
-	return cmd, err
+		return reply
+	})
 }
 
 // allow is a node for which all is allowed.

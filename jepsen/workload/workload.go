@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"limitd/jepsen/history"
+	"limitd/proc"
 )
 
 // Config of a workload.
@@ -121,16 +122,4 @@ func (w *Workload) leading() string {
 }
 
 // sleep until then; false if ctx ended before.
-func sleep(ctx context.Context, until time.Time) bool {
-	if ctx.Err() != nil {
-		return false
-	}
-	t := time.NewTimer(time.Until(until))
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
-}
+func sleep(ctx context.Context, until time.Time) bool { return proc.Sleep(ctx, time.Until(until)) }

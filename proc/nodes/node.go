@@ -54,10 +54,11 @@ func Info(ctx context.Context, client *redis.Client, sections ...string) (map[st
 	if err != nil {
 		return nil, err
 	}
-	return parseInfo(text), nil
+	return ParseInfo(text), nil
 }
 
-func parseInfo(text string) map[string]string {
+// ParseInfo returns the fields in a reply to INFO.
+func ParseInfo(text string) map[string]string {
 	fields := make(map[string]string)
 	for line := range strings.Lines(text) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok && !strings.HasPrefix(name, "#") {

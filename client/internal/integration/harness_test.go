@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,9 +14,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/client"
+	"limitd/client/internal/testserver"
 	"limitd/examples/policies"
 	"limitd/fsm"
 	"limitd/internal/service/admin"
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 	"limitd/resp"
 )
@@ -36,24 +37,12 @@ type readyNode struct{ admin.Admin }
 
 func (readyNode) Status() admin.Status { return admin.Status{Ready: true, WritesEntry: fsm.ReadsEntry} }
 
-type lossyConn struct {
-	net.Conn
-	lose *atomic.Bool
-}
-
 func (r *rig) Accept() (net.Conn, error) {
 	conn, err := r.Listener.Accept()
-	return lossyConn{conn, &r.lose}, err
+	return testserver.LossyConn{Conn: conn, Lose: &r.lose}, err
 }
 
 func (r *rig) Close() error { return r.Listener.Close() }
-
-func (c lossyConn) Write(p []byte) (int, error) {
-	if _, first, _ := bytes.Cut(p, []byte("\n")); bytes.HasPrefix(first, []byte(":")) && c.lose.Swap(false) {
-		c.Close()
-	}
-	return c.Conn.Write(p)
-}
 
 func newRig(t *testing.T, o client.Options) *rig {
 	t.Parallel()
@@ -109,11 +98,7 @@ func is(t *testing.T, err, want error) {
 
 func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the condition never held")
-		}
-	}
+	testenv.Poller(time.Minute, 5*time.Millisecond)(t, "the condition", ok)
 }
 
 func commitStats(c *client.Client) client.Stats {

@@ -6,6 +6,7 @@
 package testserver
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"limitd/internal/testutil/nettest"
 )
 
 const program = "limitd/client/internal/testserver/serve"
@@ -151,37 +154,20 @@ func (c *Cluster) sendState() error {
 
 // Serve relays connections to the leader until ln is closed.
 func (c *Cluster) Serve(ln net.Listener) {
-	for {
-		conn, err := ln.Accept()
-		if err != nil {
-			return
-		}
-		go c.relay(conn)
-	}
+	nettest.Serve(ln, func(client net.Conn) {
+		nettest.Relay(client, c.addr, func(b []byte) ([]byte, bool) { return b, c.sendState() == nil }, nil)
+	})
 }
 
-func (c *Cluster) relay(client net.Conn) {
-	defer client.Close()
-	leader, err := net.Dial("tcp", c.addr)
-	if err != nil {
-		return
-	}
-	go func() {
-		defer leader.Close()
-		io.Copy(stateFirst{c, leader}, client)
-	}()
-	io.Copy(client, leader)
+// LossyConn is a server's connection that breaks in place of the next decision, once Lose is set.
+type LossyConn struct {
+	net.Conn
+	Lose *atomic.Bool
 }
 
-// stateFirst sends the cluster's state ahead of each write.
-type stateFirst struct {
-	cluster *Cluster
-	leader  io.Writer
-}
-
-func (w stateFirst) Write(p []byte) (int, error) {
-	if err := w.cluster.sendState(); err != nil {
-		return 0, err
+func (c LossyConn) Write(p []byte) (int, error) {
+	if _, first, _ := bytes.Cut(p, []byte("\n")); bytes.HasPrefix(first, []byte(":")) && c.Lose.Swap(false) {
+		c.Close()
 	}
-	return w.leader.Write(p)
+	return c.Conn.Write(p)
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// bootID is empty where the kernel does not tell; then no receipt outlives the
+// bootID is empty where the kernel does not tell; then no clock sample outlives the
 // process.
 var bootID = sync.OnceValue(func() string {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")

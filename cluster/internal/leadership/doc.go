@@ -6,7 +6,7 @@
 // A decision is valid only on the state that it was made on, so only one entry is in flight.
 // Begin takes the proposal lock, which the code calls the turn, and Commit releases it once the
 // entry is applied or has failed (proposer.go). A new leader waits for a Raft barrier before it
-// decides, so that it has applied all earlier entries (replica/leader.go).
+// decides, so that it has applied all earlier entries (takeover.go).
 //
 // The leader and its followers sync an entry at the same time. Raft itself replicates an entry
 // only after the leader's StoreLogs has returned. So the transport sends the same AppendEntries

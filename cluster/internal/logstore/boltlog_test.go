@@ -9,11 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"limitd/cluster/internal/datadir"
-	"limitd/internal/base/boltfile"
-
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
+
+	"limitd/cluster/internal/datadir"
+	"limitd/internal/base/boltfile"
+	"limitd/internal/testutil/testenv"
 )
 
 // versionsOf is a log file as it was after each of some transactions that grow it, cut
@@ -118,12 +119,7 @@ func contents(t *testing.T, path string) string {
 	return out.String()
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 // editBolt runs one transaction on a closed file.
 func editBolt(t *testing.T, path string, f func(*bbolt.Tx) error) {

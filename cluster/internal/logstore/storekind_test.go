@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
 func TestStoreFileOfVersion1(t *testing.T) {
@@ -24,7 +26,7 @@ func TestStoreFileOfVersion1(t *testing.T) {
 		strings.Replace(string(golden), "wal", "bolt", 1): "corrupt",
 		"limitd-log-store 2\nwal\n00000000\n":             "limitd-log-store 2",
 	} {
-		write(t, path, text)
+		testenv.WriteFile(t, path, text)
 		store, err := readKindFile(dir)
 		switch {
 		case want == "" && (err != nil || store != Wal):

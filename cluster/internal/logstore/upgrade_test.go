@@ -20,6 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/internal/testutil/diskfault"
+	"limitd/internal/testutil/testenv"
 )
 
 // goldenDir unpacks a data directory that an earlier build wrote, and returns it and
@@ -68,9 +70,9 @@ func TestFirstWriteUpgrades(t *testing.T) {
 	for _, kind := range Kinds {
 		for _, version := range []int{2, 3} {
 			dir, _ := goldenDir(t, version, kind)
-			before := dirContents(t, dir)
+			before := testenv.ReadTree(t, dir)
 			wantGolden(t, dir, version == 2)
-			if !maps.Equal(before, dirContents(t, dir)) {
+			if !maps.Equal(before, testenv.ReadTree(t, dir)) {
 				t.Errorf("%s, format %d: reading changed the directory", kind, version)
 			}
 			must(t, start(dir))
@@ -99,10 +101,10 @@ func TestCorruptFormat2IsNotUpgraded(t *testing.T) {
 		if change[0] == "" {
 			editBolt(t, file, func(tx *bbolt.Tx) error { return tx.Bucket(bucketLogs).Delete(indexKey(60)) })
 		} else {
-			write(t, file, strings.ReplaceAll(dirContents(t, dir)[BoltName], change[0], change[1]))
+			testenv.WriteFile(t, file, strings.ReplaceAll(testenv.ReadTree(t, dir)[BoltName], change[0], change[1]))
 		}
-		before := dirContents(t, dir)
-		if err := start(dir); !errors.As(err, &datadir.UntrustedError{}) || !maps.Equal(before, dirContents(t, dir)) {
+		before := testenv.ReadTree(t, dir)
+		if err := start(dir); !errors.As(err, &datadir.UntrustedError{}) || !maps.Equal(before, testenv.ReadTree(t, dir)) {
 			t.Errorf("%q: %v; want a refusal that changes nothing", change, err)
 		}
 	}
@@ -111,7 +113,7 @@ func TestCorruptFormat2IsNotUpgraded(t *testing.T) {
 func TestUpgradeOnAFullDiskKeepsTheOldFile(t *testing.T) {
 	t.Parallel()
 	golden, _ := goldenDir(t, 2, Bolt)
-	dir := smallDisk(t, 18<<20)
+	dir := diskfault.Small(t, 18<<20)
 	must(t, os.CopyFS(dir, os.DirFS(golden)))
 	var st unix.Statfs_t
 	must(t, unix.Statfs(dir, &st))
@@ -126,7 +128,7 @@ func TestUpgradeOnAFullDiskKeepsTheOldFile(t *testing.T) {
 		if !errors.Is(err, unix.ENOSPC) || errors.As(err, &datadir.UntrustedError{}) {
 			t.Fatalf("%d free blocks: got %v, want only ENOSPC", free, err)
 		}
-		if !maps.Equal(dirContents(t, golden), dirContents(t, dir)) {
+		if !maps.Equal(testenv.ReadTree(t, golden), testenv.ReadTree(t, dir)) {
 			t.Fatalf("%d free blocks: the failed upgrade changed the directory", free)
 		}
 	}

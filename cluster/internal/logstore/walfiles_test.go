@@ -6,12 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // segmentsIn are the segments in the directory of a wal, by name.
 func segmentsIn(t *testing.T, dir string) map[string]string {
 	t.Helper()
-	all := dirContents(t, filepath.Join(dir, WalName))
+	all := testenv.ReadTree(t, filepath.Join(dir, WalName))
 	maps.DeleteFunc(all, func(name, _ string) bool { return !strings.HasSuffix(name, ".wal") })
 	return all
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -17,6 +16,8 @@ import (
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/walfile"
 	"limitd/internal/base/osutil"
+	"limitd/internal/testutil/loadgen"
+	"limitd/internal/testutil/testenv"
 )
 
 const sector = 512
@@ -126,11 +127,11 @@ func TestWalIsUntouchedUntilTheFirstWrite(t *testing.T) {
 	s, w := smallWal(t, dir)
 	mustStore(t, s, entries(1, 100))
 	w.Close()
-	before := dirContents(t, dir)
+	before := testenv.ReadTree(t, dir)
 	s, w = smallWal(t, dir)
 	wants(t, s, 1, 100)
 	w.Close()
-	if !maps.Equal(before, dirContents(t, dir)) {
+	if !maps.Equal(before, testenv.ReadTree(t, dir)) {
 		t.Error("files have changed")
 	}
 }
@@ -141,25 +142,17 @@ func TestWalIsReadWhileItIsCut(t *testing.T) {
 	dir := t.TempDir()
 	s, _ := smallWal(t, dir)
 	mustStore(t, s, entries(1, 1))
-	var readers sync.WaitGroup
-	stop := make(chan struct{})
+	var readers loadgen.Group
 	for range 4 {
-		readers.Go(func() {
-			for {
-				select {
-				case <-stop:
-					return
-				default:
-				}
-				first, _ := s.FirstIndex()
-				last, _ := s.LastIndex()
-				for i := first; i <= last; i += 1 + (last-first)/20 {
-					var l raft.Log
-					err := s.Backend.GetLog(i, &l)
-					if err == nil && string(l.Data) != fmt.Sprint("data of ", i) || err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-						t.Errorf("entry %d is %+v (%v)", i, l, err)
-						return
-					}
+		readers.Loop(0, func(int) {
+			first, _ := s.FirstIndex()
+			last, _ := s.LastIndex()
+			for i := first; i <= last; i += 1 + (last-first)/20 {
+				var l raft.Log
+				err := s.Backend.GetLog(i, &l)
+				if err == nil && string(l.Data) != fmt.Sprint("data of ", i) || err != nil && !errors.Is(err, raft.ErrLogNotFound) {
+					t.Errorf("entry %d is %+v (%v)", i, l, err)
+					readers.Cancel()
 				}
 			}
 		})
@@ -174,8 +167,7 @@ func TestWalIsReadWhileItIsCut(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	close(stop)
-	readers.Wait()
+	readers.Stop()
 	if got := bounds(t, s); got != [2]uint64{next - 19, next - 1} {
 		t.Errorf("the log is %v at the end, before %d", got, next)
 	}

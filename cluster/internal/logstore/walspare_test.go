@@ -6,13 +6,14 @@ import (
 	"path/filepath"
 	"testing"
 
-	"limitd/cluster/internal/datadir"
-	"limitd/cluster/internal/walfile"
-
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 	"golang.org/x/sys/unix"
+
+	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/walfile"
+	"limitd/internal/testutil/diskfault"
 )
 
 // A segment's blocks are written before the first append to it: none is a hole, or only set aside.
@@ -165,7 +166,7 @@ func openWalCopy(t *testing.T, dir string) (*Store, *walLog) {
 // On a full disk the next segment is made in the room of half a spare file.
 func TestHalfASpareIsGivenUpForASegment(t *testing.T) {
 	t.Parallel()
-	dir := smallDisk(t, 6<<20)
+	dir := diskfault.Small(t, 6<<20)
 	s, w := smallWal(t, dir)
 	w.segmentSize = 2 * smallSegmentSize
 	mustStore(t, s, bigEntry(1, 200_000)) // begins the spare file, which has room for all of it

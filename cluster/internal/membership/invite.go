@@ -177,16 +177,8 @@ func (ms *Manager) invite(c reconfig.Change, q invitation) (peerview.Status, err
 
 // refusedAs reports whether a handshake was refused for one of these reasons.
 func refusedAs(err error, codes ...peer.RefusalCode) bool {
-	var ref *peer.Refusal
-	if !errors.As(err, &ref) {
-		return false
-	}
-	for _, c := range codes {
-		if ref.Code == c {
-			return true
-		}
-	}
-	return false
+	ref, ok := errors.AsType[*peer.Refusal](err)
+	return ok && slices.Contains(codes, ref.Code)
 }
 
 // AnswerInvite handles peer.KindInvite: an invitation as JSON in; a 0 byte and this node's

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/internal/testutil/testenv"
 )
 
 func knows(raftID, conflict string) func(*Config) {
@@ -66,7 +67,7 @@ func TestHandshakeRefusesWhoDoesNotBelongHere(t *testing.T) {
 			if c.dialerID == "" {
 				c.dialerID = a
 			}
-			var dialerLog, listenerLog lockedBuffer
+			var dialerLog, listenerLog testenv.Output
 			l := startPeers(t, b, c.listener, withLog(&listenerLog))
 			d := startPeers(t, c.dialerID, c.dialer, withLog(&dialerLog))
 			for range 3 {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/internal/testutil/nettest"
+	"limitd/internal/testutil/testenv"
 )
 
 // cutter forwards connections to target and cuts each connection after a random number
@@ -186,10 +188,7 @@ func TestPeerThatNeverReadsCostsBoundedMemoryAndNoTime(t *testing.T) {
 // It runs in real time, because the reset is the kernel's.
 func TestSilentPeerIsCutOffSoThatCallsAreRefusedNotLost(t *testing.T) {
 	t.Parallel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := nettest.Listen(t)
 	ended := make(chan error, 1)
 	addr := fakePeerOn(t, ln, func(n int, conn net.Conn) {
 		if n == 0 {
@@ -202,7 +201,7 @@ func TestSilentPeerIsCutOffSoThatCallsAreRefusedNotLost(t *testing.T) {
 	})
 	p := startPeers(t, "n1-00000001", overTCP)
 	begun := time.Now()
-	within(t, time.Minute, "calls are refused", func() bool {
+	testenv.Poller(time.Minute, time.Millisecond)(t, "calls are refused", func() bool {
 		_, o := p.Call(addr, KindForward, nil, 100*time.Millisecond)
 		return o == fsm.Refused && len(ended) > 0 // a call that times out in the queue is refused too
 	})
@@ -225,7 +224,7 @@ func TestSilentPeerIsCutOffSoonAfterTheQuietLimit(t *testing.T) {
 			io.Copy(io.Discard, conn)
 		})
 		p := startPeers(t, "n1-00000001")
-		within(t, quietLimit+time.Second, "calls are refused", func() bool {
+		testenv.Poller(quietLimit+time.Second, time.Millisecond)(t, "calls are refused", func() bool {
 			_, o := p.Call(addr, KindForward, nil, 100*time.Millisecond)
 			return o == fsm.Refused && len(ended) > 0
 		})

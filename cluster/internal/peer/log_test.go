@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"limitd/internal/base/peertls"
+	"limitd/internal/testutil/testenv"
 )
 
 func TestOnlyBadCredentialsAreLoggedAsFailedAuthentication(t *testing.T) {
@@ -25,7 +26,7 @@ func TestOnlyBadCredentialsAreLoggedAsFailedAuthentication(t *testing.T) {
 		{name: "closed within the hello", sent: []byte(peerMagic), hangUp: true},
 	} {
 		runVirtual(t, c.name, func(t *testing.T) {
-			var log lockedBuffer
+			var log testenv.Output
 			l := startPeers(t, "n1-00000001", withLog(&log))
 			if c.tls {
 				l.SetCredentials(credentials(t, peertls.Options{}, peertls.NewSecret()))
@@ -60,7 +61,7 @@ func TestOnlyBadCredentialsAreLoggedAsFailedAuthentication(t *testing.T) {
 }
 
 func TestAResetIsNotLoggedAsFailedAuthentication(t *testing.T) {
-	var log lockedBuffer
+	var log testenv.Output
 	l := startPeers(t, "n1-00000001", overTCP, withLog(&log), withTLS(credentials(t, peertls.Options{}, peertls.NewSecret())))
 	until(t, "a line in the log", func() bool {
 		conn, err := net.Dial("tcp", l.Addr())
@@ -89,7 +90,7 @@ func TestAnUnexpectedNodeIsAWarningOnlyIfItLasts(t *testing.T) {
 		{"addresses were exchanged", expects("n3-00000003"), none},
 	} {
 		runVirtual(t, c.name, func(t *testing.T) {
-			var log lockedBuffer
+			var log testenv.Output
 			l, d := startPeers(t, b, c.listener, withLog(&log)), startPeers(t, a, c.dialer, withLog(&log))
 			for _, step := range []struct {
 				after           time.Duration

@@ -25,7 +25,7 @@ import (
 const (
 	KindForward uint8 = 1 // a chunk of commands, for the leader
 	KindStatus  uint8 = 2 // the node's status
-	KindReceipt uint8 = 3 // the newest receipt
+	KindReceipt uint8 = 3 // a clustertime.Report
 	KindChange  uint8 = 4 // a change of membership or leadership, for the leader
 	KindInvite  uint8 = 5 // the leader asks a node that waits whether it would join
 	KindPing    uint8 = 6 // a sign of life

@@ -1,11 +1,9 @@
 package peer
 
 import (
-	"bytes"
 	"log/slog"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"limitd/cluster/internal/clock"
 	"limitd/fsm"
 	"limitd/internal/testutil/memnet"
+	"limitd/internal/testutil/testenv"
 )
 
 // virtual runs f in virtual time, so that no timeout depends on the load of the machine.
@@ -97,42 +96,12 @@ func withLineage(id byte, generation uint64) func(*Config) {
 // echo answers with what it was asked.
 func echo(payload []byte, _ time.Duration, reply func([]byte)) { reply(payload) }
 
-// lockedBuffer is a log that several goroutines write.
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
-func withLog(w *lockedBuffer) func(*Config) {
+func withLog(w *testenv.Output) func(*Config) {
 	return func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(w, nil)) }
 }
 
 // until polls a condition for up to 5 s of virtual time.
-func until(t testing.TB, what string, cond func() bool) {
-	t.Helper()
-	within(t, 5*time.Second, what, cond)
-}
-
-func within(t testing.TB, limit time.Duration, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(limit); !cond(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %s: %s", limit, what)
-		}
-	}
-}
+var until = testenv.Poller(5*time.Second, time.Millisecond)
 
 func TestCallIsAnsweredByTheHandlerOfItsKind(t *testing.T) {
 	virtual(t, func(t *testing.T) {
@@ -230,7 +199,7 @@ func TestClosedPeersRefuseAtOnce(t *testing.T) {
 }
 
 func TestRefusalsAreLoggedOncePerReasonAndMinute(t *testing.T) {
-	var out lockedBuffer
+	var out testenv.Output
 	l := newRefusalLog(slog.New(slog.NewTextHandler(&out, nil)))
 	for range 5 {
 		l.warn("n2 cluster", "refused", "peer", "n2")

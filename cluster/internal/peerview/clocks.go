@@ -40,17 +40,8 @@ func (vc *Clocks) Answer(_ []byte, _ time.Duration, reply func([]byte)) {
 
 // Reports asks all voters, and waits for each for up to a heartbeat timeout.
 func (vc *Clocks) Reports(ctx context.Context) ([]clustertime.Report, error) {
-	var others []raft.Server
-	voters := 0
-	for _, s := range vc.replica.Configuration().Servers {
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		voters++
-		if s.ID != vc.replica.ServerID() {
-			others = append(others, s)
-		}
-	}
+	voters := replica.Voters(vc.replica.Configuration().Servers)
+	others := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool { return s.ID == vc.replica.ServerID() })
 	answers := make(chan *clustertime.Report, len(others))
 	for _, s := range others {
 		go func() {
@@ -73,7 +64,7 @@ func (vc *Clocks) Reports(ctx context.Context) ([]clustertime.Report, error) {
 			return nil, ctx.Err()
 		}
 	}
-	if len(reports) < voters/2+1 {
+	if len(reports) <= len(voters)/2 {
 		return nil, errNoMajority
 	}
 	return reports, nil
@@ -83,19 +74,15 @@ func (vc *Clocks) Reports(ctx context.Context) ([]clustertime.Report, error) {
 // readings from a quorum.
 func (vc *Clocks) PolledWall(near int64) (wall int64, ok bool) {
 	var walls []int64
-	voters, boot := 0, vc.Clock.Boot()
-	for _, s := range vc.replica.Configuration().Servers {
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		voters++
+	voters, boot := replica.Voters(vc.replica.Configuration().Servers), vc.Clock.Boot()
+	for _, s := range voters {
 		if s.ID == vc.replica.ServerID() {
 			walls = append(walls, vc.Clock.Wall())
 		} else if p, ok := vc.peers.PolledMember(s.ID); ok && boot-p.Heard < int64(wallMaxAge) {
 			walls = append(walls, p.Status.Wall+boot-p.Heard)
 		}
 	}
-	if len(walls) <= voters/2 {
+	if len(walls) <= len(voters)/2 {
 		return 0, false
 	}
 	return median(walls, near), true

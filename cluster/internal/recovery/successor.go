@@ -45,7 +45,7 @@ func (s *survivor) succeed(rep *replacement) error {
 }
 
 // writeSnapshot brings the copied file up to the last entry. It costs what the log
-// changed. The receipt in the file stays: cluster time goes on from it. The note is of
+// changed. The clock sample in the file stays: cluster time goes on from it. The note is of
 // the new log.
 func (s *survivor) writeSnapshot(next string, c raft.Configuration, m logstore.Watermark) error {
 	store, err := snapshot.OpenStore(next, snapshot.Options{Note: func() []byte { return m.AppendNote(nil) }})

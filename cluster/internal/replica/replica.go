@@ -25,14 +25,15 @@ type Replica struct {
 
 	RaftID    string
 	Logs      *logstore.Store
-	snaps     atomic.Pointer[snapshot.Store]
 	FSM       *fsm.FSM
-	Stored    raft.Configuration // what the stores held at Open
-	Logged    peer.Identity      // that of the log at Open, if it holds the beginning
-	raft      atomic.Pointer[raft.Raft]
 	Transport *transport.Transport
 	Configs   Configurations
-	moved     atomic.Pointer[Moves]
+	Stored    raft.Configuration // set by FindConfiguration
+	Logged    peer.Identity      // set by FindLineage
+
+	raft  atomic.Pointer[raft.Raft]
+	snaps atomic.Pointer[snapshot.Store]
+	moved atomic.Pointer[Moves]
 }
 
 // Raft returns nil until this node is a member.

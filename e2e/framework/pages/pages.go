@@ -89,13 +89,8 @@ func StartProxy(t *testing.T, c *framework.Cluster) string {
 // StartProxyCommand runs limitd with the words of command on a free port, and returns the address once the
 // proxy can resend.
 func StartProxyCommand(t *testing.T, command string) string {
-	ports := framework.ReservePorts(t, 2)
-	framework.Launch(t, t.TempDir(), "proxy", append(strings.Fields(command), "--listen", framework.Addr(ports[0]), "--http-listen", framework.Addr(ports[1]))...)
-	framework.Eventually(t, time.Minute, "the proxy can resend", func() bool {
-		_, metrics := framework.Fetch("http://" + framework.Addr(ports[1]) + "/metrics")
-		return strings.Contains(metrics, "\nlimitd_proxy_can_resend 1\n")
-	})
-	return framework.Addr(ports[0])
+	addr, _ := framework.StartProxy(t, strings.Fields(command)[1:]...)
+	return addr
 }
 
 // Snippet is a fenced block of code. Comments after its print statements give the expected output.

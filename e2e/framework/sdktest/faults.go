@@ -10,10 +10,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/nettest"
 )
 
 // links are the proxies between one client and all nodes.
@@ -35,21 +37,8 @@ type linkRequest struct {
 
 // listen returns the address of a new proxy to a listener of a node.
 func (l *links) listen(t *testing.T, to *framework.Node, upstream string) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close(); l.set("cut") })
-	go func() {
-		for {
-			down, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			go l.serve(down, to, upstream)
-		}
-	}()
-	return ln.Addr().String()
+	t.Cleanup(func() { l.set("cut") })
+	return nettest.Start(t, func(down net.Conn) { l.serve(down, to, upstream) })
 }
 
 // set changes the fault and ends all connections.
@@ -144,61 +133,37 @@ func (l *links) serve(down net.Conn, to *framework.Node, upstream string) {
 	fault := l.fault
 	l.conns = append(l.conns, down)
 	l.mu.Unlock()
-	if fault == "silent" {
-		return
-	}
-	defer down.Close()
-	if fault == "untrusted" {
+	switch fault {
+	case "cut":
+	case "silent":
+		io.Copy(io.Discard, down)
+	case "untrusted":
 		tls.Server(down, untrustedTLS()).Handshake()
-		return
-	}
-	up, err := net.Dial("tcp", upstream)
-	if err != nil {
-		return
-	}
-	defer up.Close()
-	if fault == "cut" {
-		return
-	}
-	lose := make(chan struct{})
-	mark := sync.OnceFunc(func() { close(lose) })
-	go func() {
-		defer up.Close()
-		for b := make([]byte, 64<<10); ; {
-			n, err := readRequest(down, b)
-			if l.record(to, b[:n]) {
-				mark()
+	default:
+		var lose atomic.Bool
+		nettest.Relay(wholeRequests{down}, upstream, func(b []byte) ([]byte, bool) {
+			if l.record(to, b) {
+				lose.Store(true)
 			}
-			if l.keepBack(upstream, b[:n]) {
+			if l.keepBack(upstream, b) {
 				io.Copy(io.Discard, down) // later requests would be stuck behind it
-				return
+				return nil, false
 			}
-			if _, failed := up.Write(b[:n]); failed != nil || err != nil {
-				return
-			}
-		}
-	}()
-	for b := make([]byte, 64<<10); ; {
-		n, err := up.Read(b)
-		select {
-		case <-lose:
-			return
-		default:
-		}
-		if _, failed := down.Write(b[:n]); failed != nil || err != nil {
-			return
-		}
+			return b, true
+		}, func(b []byte) ([]byte, bool) { return b, !lose.Load() })
 	}
 }
 
 var contentLength = regexp.MustCompile(`(?is)^POST .*?\r\ncontent-length: (\d+)\r\n(?:.*?\r\n)??\r\n`)
 
-// readRequest is Read, but completes an HTTP request whose body was written apart from its headers.
-func readRequest(conn net.Conn, b []byte) (int, error) {
-	n, err := conn.Read(b)
+// wholeRequests has a Read that completes an HTTP request whose body was written apart from its headers.
+type wholeRequests struct{ net.Conn }
+
+func (w wholeRequests) Read(b []byte) (int, error) {
+	n, err := w.Conn.Read(b)
 	if head := contentLength.FindSubmatch(b[:n]); head != nil && err == nil {
 		length, _ := strconv.Atoi(string(head[1]))
-		more, err := io.ReadFull(conn, b[n:max(n, min(len(b), len(head[0])+length))])
+		more, err := io.ReadFull(w.Conn, b[n:max(n, min(len(b), len(head[0])+length))])
 		return n + more, err
 	}
 	return n, err

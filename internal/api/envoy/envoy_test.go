@@ -28,6 +28,7 @@ import (
 	"limitd/internal/api/rateheader"
 	"limitd/internal/auth"
 	"limitd/internal/service"
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 )
 
@@ -49,12 +50,7 @@ rule = [
   { name = "once", by = "ip|path|name", missing = "skip", limits = "fixed:1/1d" },
 ]`
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 // start serves a follower with the native policy and the import of testdata/tree.yaml.
 func start(t *testing.T) (*testnode.Cluster, *service.Service, *grpc.ClientConn) {

@@ -4,18 +4,16 @@ package envoy
 
 import (
 	"cmp"
-	"context"
 	"flag"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 
+	"limitd/internal/testutil/launch"
 	"limitd/proc"
 )
 
@@ -24,27 +22,17 @@ var reference = flag.String("reference", "", "the `PROGRAM` of envoyproxy/rateli
 func startReference(t *testing.T) *grpc.ClientConn {
 	dir := t.TempDir()
 	must(t, os.CopyFS(filepath.Join(dir, "limits", "config"), os.DirFS("testdata")))
-	addrs, err := proc.FreeAddrs(4)
+	addrs, err := proc.FreeAddrs(3)
 	must(t, err)
 	port := func(i int) string { return addrs[i][strings.LastIndexByte(addrs[i], ':')+1:] }
-	run := func(addr string, env []string, program string, args ...string) {
-		p, err := proc.Start(program, filepath.Join(dir, filepath.Base(program)+".log"), env, program, args...)
-		must(t, err)
-		t.Cleanup(func() { p.Kill() })
-		must(t, proc.Await(t.Context(), program+" does not listen", time.Minute, func(context.Context) error {
-			c, err := net.Dial("tcp", addr)
-			if err == nil {
-				c.Close()
-			}
-			return err
-		}, p))
-	}
-	run(addrs[1], nil, "redis-server", "--bind", "127.0.0.1", "--port", port(1), "--save", "", "--dir", dir)
-	run(addrs[0], []string{
-		"GRPC_HOST=127.0.0.1", "GRPC_PORT=" + port(0), "HOST=127.0.0.1", "PORT=" + port(2), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(3),
-		"REDIS_SOCKET_TYPE=tcp", "REDIS_URL=" + addrs[1], "USE_STATSD=false",
+	p, err := proc.Start("the reference", filepath.Join(dir, "log"), []string{
+		"GRPC_HOST=127.0.0.1", "GRPC_PORT=" + port(0), "HOST=127.0.0.1", "PORT=" + port(2), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(1),
+		"REDIS_SOCKET_TYPE=tcp", "REDIS_URL=" + launch.Redis(t, "redis-server"), "USE_STATSD=false",
 		"RUNTIME_ROOT=" + dir, "RUNTIME_SUBDIRECTORY=limits", "RUNTIME_WATCH_ROOT=false",
 	}, *reference)
+	must(t, err)
+	t.Cleanup(func() { p.Kill() })
+	launch.AwaitPort(t, p, addrs[0])
 	return dial(t, addrs[0])
 }
 

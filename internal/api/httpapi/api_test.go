@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/service"
+	"limitd/internal/testutil/nettest"
 	"limitd/limiter"
 )
 
@@ -223,10 +223,7 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 func TestWait(t *testing.T) {
 	a := newAPI(t, "")
 	a.http.WriteTimeout, a.cfg.MaxConns = time.Nanosecond, 3 // only an extended deadline lets a reply out
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := nettest.Listen(t)
 	go a.Serve(ln)
 	const take = `{"key":"k","limit":"1/1h","wait":"5m"}`
 	awaitWaiters := func(n int) {

@@ -16,13 +16,11 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/service"
+	"limitd/internal/testutil/nettest"
 )
 
 func start(t *testing.T, cfg Config) (s *Server, addr string) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := nettest.Listen(t)
 	cfg.Log = slog.New(slog.DiscardHandler)
 	cfg.Metrics = func(w http.ResponseWriter, _ *http.Request, _ *auth.User) { io.WriteString(w, "samples") }
 	s = New(cfg)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // boltFile makes a bbolt file of several levels, with buckets in buckets, an empty one, long values and free pages.
@@ -103,11 +105,11 @@ func TestSpoiltFilesAreNamed(t *testing.T) {
 	}
 	high := func(t *testing.T, path string) int64 { return int64(inUse(t, path)) }
 	for what, spoil := range map[string]func(t *testing.T, path string){
-		"meta page 0 flipped":       func(t *testing.T, path string) { flip(t, path, 16+17, 1) },
-		"meta page 1 flipped":       func(t *testing.T, path string) { flip(t, path, page(1)+16+17, 1) },
+		"meta page 0 flipped":       func(t *testing.T, path string) { testenv.Flip(t, path, 16+17, 1) },
+		"meta page 1 flipped":       func(t *testing.T, path string) { testenv.Flip(t, path, page(1)+16+17, 1) },
 		"meta page 0 zeroed":        func(t *testing.T, path string) { zero(t, path, 0, page(1)) },
 		"meta page 1 zeroed":        func(t *testing.T, path string) { zero(t, path, page(1), page(2)) },
-		"both meta pages flipped":   func(t *testing.T, path string) { flip(t, path, 20, 1); flip(t, path, page(1)+20, 1) },
+		"both meta pages flipped":   func(t *testing.T, path string) { testenv.Flip(t, path, 20, 1); testenv.Flip(t, path, page(1)+20, 1) },
 		"empty":                     func(t *testing.T, path string) { truncate(t, path, 0) },
 		"one byte":                  func(t *testing.T, path string) { truncate(t, path, 1) },
 		"one page":                  func(t *testing.T, path string) { truncate(t, path, page(1)) },
@@ -250,21 +252,4 @@ func inUse(t testing.TB, path string) uint64 {
 		t.Fatal(err)
 	}
 	return info.Pages
-}
-
-func flip(t testing.TB, path string, at int64, bits byte) {
-	t.Helper()
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	var b [1]byte
-	if _, err := f.ReadAt(b[:], at); err != nil {
-		t.Fatal(err)
-	}
-	b[0] ^= bits
-	if _, err := f.WriteAt(b[:], at); err != nil {
-		t.Fatal(err)
-	}
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"limitd/internal/testutil/nettest"
 )
 
 // The failures of a real DNS server are in e2e/deploy/dns_test.go.
@@ -76,11 +78,7 @@ func TestNamesAreBounded(t *testing.T) {
 }
 
 func TestDialTriesEachAddress(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+	ln := nettest.Listen(t)
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
 	r := Resolver{Lookup: func(context.Context, string) ([]string, error) { return []string{"127.0.0.2", "127.0.0.1"}, nil }}
 	conn, err := r.Dial(t.Context(), net.Dialer{}, "n1.test:"+port, time.Now().Add(time.Minute))

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/net/nettest"
 
 	"limitd/internal/testutil/testcert"
+	"limitd/internal/testutil/testenv"
 )
 
 const patience = 30 * time.Second
@@ -58,14 +59,7 @@ func eachNetwork(t *testing.T, test func(t *testing.T, near, far *Conn)) {
 	}
 }
 
-func await(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
+var await = testenv.Poller(patience, time.Millisecond)
 
 func noise(n int) []byte {
 	b := make([]byte, n)

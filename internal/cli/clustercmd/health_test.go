@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,16 +10,13 @@ import (
 
 	"limitd/internal/cli/cmdutil"
 	"limitd/internal/client"
+	"limitd/internal/testutil/nettest"
 )
 
 // A node closes its connections when it restarts within its process for a recovery.
 func TestStickyCheckOutlastsAClosedConnection(t *testing.T) {
 	for _, sticky := range []bool{false, true} {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer ln.Close()
+		ln := nettest.Listen(t)
 		var restarted atomic.Bool
 		go redcon.Serve(ln, func(conn redcon.Conn, cmd redcon.Command) {
 			switch {
@@ -42,11 +38,7 @@ func TestStickyCheckOutlastsAClosedConnection(t *testing.T) {
 
 // A retry after the timeout would report that it cannot connect.
 func TestStickyCheckOfASilentNodeEndsAtItsTimeout(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+	ln := nettest.Listen(t)
 	c := remote{cmdutil.Remote{Client: client.Client{Addr: ln.Addr().String(), AnyState: true}}}
 	_, err = c.notReady(t.Context(), 2*time.Second, true)
 	if err == nil || !strings.Contains(err.Error(), "waiting for a reply") {

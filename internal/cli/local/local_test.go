@@ -3,7 +3,6 @@ package local
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -15,6 +14,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/config"
+	"limitd/internal/testutil/nettest"
 )
 
 func TestLocalFileReadsBackAsItWasMeant(t *testing.T) {
@@ -87,11 +87,7 @@ func TestHTTPPorts(t *testing.T) {
 
 // otherServer answers like a ready node of another cluster, and counts the other commands.
 func otherServer(t *testing.T) (node *child, commands *atomic.Int64) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { ln.Close() })
+	ln := nettest.Listen(t)
 	commands = new(atomic.Int64)
 	go redcon.Serve(ln, func(c redcon.Conn, cmd redcon.Command) {
 		switch string(cmd.Args[0]) {

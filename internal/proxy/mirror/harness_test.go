@@ -18,6 +18,7 @@ import (
 	"limitd/internal/base/switches"
 	"limitd/internal/proxy/mirror/board"
 	"limitd/internal/service/admin"
+	"limitd/internal/testutil/nettest"
 	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 	"limitd/resp"
@@ -55,12 +56,6 @@ func (r *rig) must(err error) {
 	}
 }
 
-func (r *rig) listen() net.Listener {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	r.must(err)
-	return ln
-}
-
 func (r *rig) startRedis() net.Addr {
 	dir := r.t.TempDir()
 	addr := &net.UnixAddr{Net: "unix", Name: filepath.Join(dir, "s")}
@@ -81,7 +76,7 @@ func newRig(t *testing.T) *rig {
 	quiet := slog.New(slog.DiscardHandler)
 	r := &rig{t: t, node: testnode.New(t, nil)}
 	r.record.Store(&switches.Switch{})
-	server, nodeLn := resp.NewServer(resp.Config{Logger: quiet}, r.node.Leader, r), r.listen()
+	server, nodeLn := resp.NewServer(resp.Config{Logger: quiet}, r.node.Leader, r), nettest.Listen(r.t)
 	go server.Serve(nodeLn)
 	t.Cleanup(func() { server.Close() })
 	r.stores = map[switches.Store]net.Addr{switches.Redis: r.startRedis(), switches.Limitd: nodeLn.Addr()}
@@ -93,7 +88,7 @@ func newRig(t *testing.T) *rig {
 		Timeout:   patience, MaxClients: 100, MaxRequestBytes: 3 << 20, MaxBuffers: 64 << 20, Log: quiet,
 	})
 	r.must(err)
-	ln := r.listen()
+	ln := nettest.Listen(r.t)
 	r.addr = ln.Addr()
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
@@ -108,11 +103,7 @@ func newRig(t *testing.T) *rig {
 
 func (r *rig) eventually(what string, holds func() bool) {
 	r.t.Helper()
-	for end := time.Now().Add(patience); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			r.t.Fatalf("not within %v: %s", patience, what)
-		}
-	}
+	testenv.Poller(patience, time.Millisecond)(r.t, what, holds)
 }
 
 // rows waits for the queue, and returns the statistics.

@@ -1,6 +1,7 @@
 // Package testenv handles tests that need more than Go: another program, a library,
 // Git history or root. They skip with a message when it is missing, unless the
-// environment variable LIMITD_TEST_REQUIRE_ALL is set, as it is in .ci/run.
+// environment variable LIMITD_TEST_REQUIRE_ALL is set, as it is in .ci/run. It also has the
+// smallest helpers that many tests share.
 package testenv
 
 import (

@@ -1,4 +1,4 @@
-package main
+package nettest
 
 import (
 	"bufio"
@@ -8,33 +8,16 @@ import (
 	"testing"
 )
 
-func TestTheProxyLosesOneReplyAfterTheServerHadTheCall(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
+func TestLossyLosesOneReplyAfterTheServerHadTheCall(t *testing.T) {
 	var served atomic.Int64
-	go func() {
-		for {
-			conn, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				for in := bufio.NewScanner(conn); in.Scan(); {
-					served.Add(1)
-					fmt.Fprintln(conn, "re", in.Text())
-				}
-				conn.Close()
-			}()
+	lossy := Lossy{Mark: "marked", To: Start(t, func(conn net.Conn) {
+		for in := bufio.NewScanner(conn); in.Scan(); {
+			served.Add(1)
+			fmt.Fprintln(conn, "re", in.Text())
 		}
-	}()
-	p, err := newLossy(ln.Addr().String(), "marked")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.listener.Close()
+	})}
+	lossy.Armed.Store(true)
+	addr := Start(t, lossy.Relay)
 	ask := func(conn net.Conn, line string) (string, error) {
 		fmt.Fprintln(conn, line)
 		return bufio.NewReader(conn).ReadString('\n')
@@ -43,7 +26,7 @@ func TestTheProxyLosesOneReplyAfterTheServerHadTheCall(t *testing.T) {
 		line string
 		lost bool
 	}{{"other", false}, {"marked", true}, {"marked", false}} {
-		conn, err := net.Dial("tcp", p.listener.Addr().String())
+		conn, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
 		}
