@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"log"
+	"net"
 	"net/http"
 	"os"
 	"regexp"
@@ -12,7 +13,6 @@ import (
 
 	"limitd/client"
 	"limitd/client/internal/testserver"
-	"limitd/internal/testutil/nettest"
 )
 
 // What the examples take for granted.
@@ -33,7 +33,10 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	ln := nettest.Listen(log)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		log.Fatal(err)
+	}
 	go cluster.Serve(ln)
 	addrs = []string{ln.Addr().String()}
 	if limits, err = client.New(client.Options{Addrs: addrs, Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Minute}); err != nil {

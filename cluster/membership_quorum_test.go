@@ -29,7 +29,7 @@ func TestMemberThatIsBehindGetsNoVote(t *testing.T) {
 		tells(l.replica.Raft().LastIndex())
 		l.clock.boot.Add(int64(3 * membership.CaughtUpTime))
 		put(t, l, "later")
-		tells(0) // it has answered since the clock moved
+		tells(l.replica.Raft().LastIndex()) // it has answered since the clock moved
 		c.refuses(l, Change{Op: ChangePromote, ID: "n4"}, "its state is", "behind (limit 1s)")
 	})
 }

@@ -44,7 +44,7 @@ func (n *Node) CommitAndContinue(entry []byte) (index uint64, o fsm.Outcome, nex
 }
 
 // Abort releases the proposal lock without proposing anything.
-func (n *Node) Abort() { n.proposer.Abort() }
+func (n *Node) Abort() { n.proposer.Release() }
 
 // EntryVersion returns the entry version that all members are known to read, which
 // is the cluster's feature level. It is valid on every member. From

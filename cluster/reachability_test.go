@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"limitd/cluster/internal/env"
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 )
 
 // refuseDials makes new connections from a node to another fail. The opposite direction works.
@@ -25,7 +27,9 @@ func (f *firewall) refuseDials(from, to *testNode, andClose bool) {
 func TestLeaderThatCannotBeDialledHandsOver(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
-		c, old := startPatientCluster(t, 3)
+		var log testenv.Output
+		c, old := startPatientCluster(t, 3, func(cfg *Config) { cfg.Logger = logTo(&log) })
+		attempts := func() int { return strings.Count(log.String(), "transferring leadership") }
 		a, b := c.others(old)[0], c.others(old)[1]
 		term := old.Status().Term
 		c.refuseDials(a, old, true)
@@ -36,7 +40,7 @@ func TestLeaderThatCannotBeDialledHandsOver(t *testing.T) {
 			return slices.Contains(p.Status.Undialable, old.replica.RaftID)
 		})
 		time.Sleep(3 * env.CheckEvery)
-		if old.Status().Term != term {
+		if attempts() > 0 {
 			t.Fatal("it has handed over because of one link")
 		}
 
@@ -44,8 +48,8 @@ func TestLeaderThatCannotBeDialledHandsOver(t *testing.T) {
 		next := c.leader(old)
 		put(t, next, "after")
 		time.Sleep(5 * env.CheckEvery)
-		if now := next.Status().Term; now != term+1 {
-			t.Errorf("the successor has handed over too: term %d after %d", now, term)
+		if now := next.Status().Term; now != term+1 || attempts() != 1 {
+			t.Errorf("%d attempts, and term %d after %d", attempts(), now, term)
 		}
 	})
 }

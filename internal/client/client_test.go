@@ -33,7 +33,7 @@ func TestConnectionErrors(t *testing.T) {
 			}()
 		}
 		addr := ln.Addr().String()
-		_, err = Client{Addr: addr}.Call(t.Context(), timeout, "PING")
+		_, err := Client{Addr: addr}.Call(t.Context(), timeout, "PING")
 		if err == nil || !strings.HasPrefix(err.Error(), addr+": "+want) || errors.Is(err, ErrConnect) {
 			t.Errorf("got %v, want %s", err, want)
 		}
@@ -54,7 +54,7 @@ func TestARefusedLoginIsReportedWithSeveralAddresses(t *testing.T) {
 			}
 		}, nil, nil)
 		url := "redis://:secret@" + ln.Addr().String() + "/3"
-		_, err = Client{Addr: url + "," + url}.Call(t.Context(), Timeout, "PING")
+		_, err := Client{Addr: url + "," + url}.Call(t.Context(), Timeout, "PING")
 		if reply, _ := ErrorReply(err); reply != refusal || strings.Contains(err.Error(), "invalid reply") {
 			t.Errorf("a refused %s gives %v", command, err)
 		}

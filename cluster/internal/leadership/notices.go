@@ -117,7 +117,7 @@ func (nt *Notices) Answer(payload []byte, timeout time.Duration, reply func([]by
 	nt.Life.Go(func() {
 		select {
 		case nt.proposer.turn <- struct{}{}:
-			nt.proposer.Abort()
+			nt.proposer.Release()
 		case <-time.After(timeout):
 		case <-nt.Life.Stopping():
 		}

@@ -54,7 +54,7 @@ func (pr *Proposer) Begin() (fsm.Turn, error) {
 	}
 	l := pr.lead.Active()
 	if l == nil {
-		pr.Abort()
+		pr.Release()
 		return fsm.Turn{}, ErrNotLeading
 	}
 	pr.turnTerm = l.Term
@@ -70,7 +70,7 @@ func (pr *Proposer) turnOf(l *replica.Leadership) fsm.Turn {
 
 // Commit proposes an entry, waits for its outcome, and releases the proposal lock.
 func (pr *Proposer) Commit(entry []byte) (uint64, fsm.Outcome) {
-	defer pr.Abort()
+	defer pr.Release()
 	return pr.propose(pr.turnTerm, entry)
 }
 
@@ -95,8 +95,8 @@ func (pr *Proposer) Write(effect fsm.Effect) fsm.Outcome {
 	return o
 }
 
-// Abort releases the proposal lock.
-func (pr *Proposer) Abort() { <-pr.turn }
+// Release releases the proposal lock.
+func (pr *Proposer) Release() { <-pr.turn }
 
 // propose hands the entry to Raft and waits for its outcome. The caller holds the proposal lock
 // throughout, because the next entry cannot be decided until it is known whether this one has

@@ -97,7 +97,7 @@ func (pr *Proposer) firstBatch(ctx context.Context, l *replica.Leadership) error
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer pr.Abort()
+	defer pr.Release()
 	var effects []fsm.Effect
 	if pr.replica.ClusterID() == [16]byte{} {
 		state := make([]byte, 16, 24)

@@ -50,10 +50,8 @@ func (tr *Transfers) transferTime() time.Duration { return 4*tr.Cfg.Election + t
 // shown that it runs. From then on it neither decides nor answers from its state, until it
 // is deposed or gives up.
 //
-// Unless its disk has stalled, the leader first checks that the successor answers, and keeps
-// serving meanwhile. A transfer to a hung node fails after one raft.heartbeat. If the successor
-// hangs during the transfer, the leader resumes after half a raft.heartbeat, or after raft.election
-// if the successor had accepted.
+// A transfer to a hung node fails after one raft.heartbeat. If the successor hangs during the transfer,
+// the leader resumes after half a raft.heartbeat, or after raft.election if the successor had accepted.
 func (tr *Transfers) HandOver(id string) error {
 	if !tr.running.TryLock() {
 		return reconfig.Later("a leadership transfer is in progress")
@@ -76,7 +74,7 @@ func (tr *Transfers) HandOver(id string) error {
 	defer cancel()
 	select { // what is in flight shall be answered by this node
 	case tr.proposer.turn <- struct{}{}:
-		defer tr.proposer.Abort()
+		defer tr.proposer.Release()
 	case <-ctx.Done():
 		return reconfig.Later("timed out waiting for the batch in flight")
 	case <-tr.Life.Stopping():
@@ -113,7 +111,7 @@ func (tr *Transfers) liveSuccessor(id string, term uint64) (raft.Server, error) 
 }
 
 // yieldTo waits until a voter has the whole log, orders it to stand for election, and waits
-// until this node is deposed. The caller holds the turn.
+// until this node is deposed. The caller holds the proposal lock.
 func (tr *Transfers) yieldTo(to raft.Server, term uint64) error {
 	caughtUp := func() bool {
 		ack, _ := tr.lease.LastAck(to.ID, term)

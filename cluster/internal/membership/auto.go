@@ -104,7 +104,7 @@ func (ms *Manager) rejoin(ctx context.Context, base replica.Configuration, c rec
 	return reconfig.Later("the old member " + string(old.ID) + " was removed")
 }
 
-// emptyNodeAt reports whether the handshake at addr is refused because RaftID answers there.
+// emptyNodeAt reports whether the handshake at addr is refused because raftID answers there.
 func (ms *Manager) emptyNodeAt(addr, raftID string) bool {
 	_, err := peerview.AskStatus(ms.peers.Port, addr, pollTimeout)
 	ref, ok := errors.AsType[*peer.Refusal](err)

@@ -125,8 +125,7 @@ func (b *bootstrap) round() bootDecision {
 // isMember asks once whether a cluster has this node.
 func (b *bootstrap) isMember() bool { return b.round().action == bootRun }
 
-// ask puts the question to all others at once, and to the leader at a peer address
-// of its own if there is one.
+// ask polls the other listed nodes, and the inviting leader if that is not among them.
 func (b *bootstrap) ask(leader string) []peerview.Answer {
 	answers := make([]peerview.Answer, 0, len(b.Members)+1)
 	for _, m := range b.Members {
@@ -195,7 +194,7 @@ func joinLine(self env.Member, member string) string {
 }
 
 // decideBootstrap judges one round of answers. members is the list of the
-// configuration, this node (with RaftID) among them; answers are from the others,
+// configuration, this node (with raftID) among them; answers are from the others,
 // in any order.
 func decideBootstrap(self env.Member, raftID string, members []env.Member, answers []peerview.Answer) bootDecision {
 	exists, refused := whatExists(answers)

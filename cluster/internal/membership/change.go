@@ -13,7 +13,7 @@ import (
 	"limitd/fsm"
 )
 
-// Only nodes ask for these changes.
+// Operators cannot ask for these changes. A node sends only the first; the others stay inside the leader.
 const (
 	changeRejoin  reconfig.ChangeOp = "rejoin"  // a join that first removes the member whose data directory the node has lost
 	changeBalance reconfig.ChangeOp = "balance" // the next step of votes.Next

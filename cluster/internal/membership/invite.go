@@ -126,9 +126,9 @@ func (ms *Manager) whereIs(s raft.Server) string {
 	return ms.replica.AddressOf(s)
 }
 
-// vacate frees the registered address of a member that has moved to now, so that the change that
-// needs it succeeds when it is repeated. Raft refuses two members at one address. So if members have
-// exchanged theirs, or this one is away, it gets the same with a leading zero in the port until it registers again.
+// vacate frees the registered address of s, which has moved to the address now, so that a retry can give it to
+// another member. Raft refuses two members at one address. If now is taken too, as after an exchange, s is
+// "parked": registered as host:07380 for host:7380, which is another string for the same port.
 func (ms *Manager) vacate(ctx context.Context, base replica.Configuration, s raft.Server, now string) error {
 	for slices.ContainsFunc(base.Servers, func(o raft.Server) bool { return string(o.Address) == now }) {
 		host, port, _ := net.SplitHostPort(now)

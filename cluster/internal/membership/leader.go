@@ -18,8 +18,8 @@ import (
 	"limitd/fsm"
 )
 
-// The leader makes the changes, one at a time, each on the configuration that is
-// committed (prevIndex): so what is checked before is true when the change is made.
+// The leader makes one change at a time. Raft refuses it unless base is still the newest configuration,
+// so the checks that were made on base still hold.
 
 // makeChange makes a change on the leader. On another node, it returns a temporary error.
 func (ms *Manager) makeChange(ctx context.Context, c reconfig.Change) error {
@@ -181,7 +181,7 @@ func (ms *Manager) submit(ctx context.Context, change func(*raft.Raft) raft.Futu
 		ctx.Err() != nil, ms.Disk.Failed() != nil:
 		return &reconfig.VerdictError{Verdict: reconfig.VerdictInDoubt, Err: fmt.Errorf("the change was not committed in time: %w", err)}
 	}
-	return reconfig.Later("Raft rejected the change: " + err.Error()) // the configuration is another one by now
+	return reconfig.Later("Raft rejected the change: " + err.Error()) // the configuration has changed
 }
 
 // checkQuorum refuses a change unless a quorum of the resulting voters is reachable and caught up. It waits up to

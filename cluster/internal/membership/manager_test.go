@@ -13,34 +13,36 @@ import (
 	"limitd/cluster/internal/peerview"
 	"limitd/cluster/internal/replica"
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 	"limitd/snapshot"
 )
 
 // newTestManager returns the manager of the node id1, which has no data and has not started.
 func newTestManager(t *testing.T) *Manager {
-	e := env.New(new(env.WithDefaults(env.Config{ID: "n1", Members: three, DataDir: t.TempDir(), Removed: func(error) {}})), nil)
+	e := env.New(new(env.WithDefaults(env.Config{ID: "n1", Members: three, DataDir: t.TempDir()})), nil)
 	snapshots, err := snapshot.OpenStore(e.Cfg.DataDir, snapshot.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, err)
 	t.Cleanup(func() { snapshots.Close() })
 	rp := &replica.Replica{Env: e, RaftID: id1, FSM: fsm.New(snapshots)}
 	rp.SetSnapshots(snapshots)
 	lead := replica.NewLeaderState(e, rp)
 	ms := &Manager{Env: e, replica: rp, lead: lead, peers: peerview.New(e, rp, lead, nil, nil), lease: &lease.Lease{}}
 	ms.node.Leaderless = func() time.Duration { return 0 }
-	if err := ms.Open(); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, ms.Open())
+	var reported error
+	e.Cfg.Removed = func(err error) { reported = err }
+	t.Cleanup(func() {
+		if reported != ms.removed.reason() {
+			t.Errorf("Config.Removed got %v, want %v", reported, ms.removed.reason())
+		}
+	})
 	return ms
 }
 
 // newJoiner is newTestManager for a node that joins as a voter.
 func newJoiner(t *testing.T) *Manager {
 	ms := newTestManager(t)
-	if err := ms.joining.set(joinsAsVoter); err != nil {
-		t.Fatal(err)
-	}
+	testenv.Must(t, ms.joining.set(joinsAsVoter))
 	return ms
 }
 

@@ -205,7 +205,7 @@ func (e *removedError) Error() string { return e.text }
 
 func (e *removedError) Is(t error) bool { return t == ErrRemoved }
 
-// findOther is the member with the node ID of RaftID under another Raft ID.
+// findOther is the member with the node ID of raftID under another Raft ID.
 func findOther(servers []raft.Server, raftID string) string {
 	if s, ok := replica.FindServer(servers, datadir.NodeID(raftID)); ok && string(s.ID) != raftID {
 		return string(s.ID)

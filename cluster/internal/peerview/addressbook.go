@@ -104,5 +104,5 @@ func (pv *View) NoteLeaderRoute(leader string, a Answer) {
 	}
 }
 
-// IsUnroutable reports whether RaftID is a leader that this node could not dial.
+// IsUnroutable reports whether raftID is a leader that this node could not dial.
 func (pv *View) IsUnroutable(raftID string) bool { return pv.unroutable.Load() == raftID }

@@ -120,7 +120,7 @@ func (s *Status) NewerThan(o *Status) bool {
 	return s.ConfigIndex > o.ConfigIndex
 }
 
-// Lists says whether RaftID is in its configuration, or else which member has the
+// Lists says whether raftID is in its configuration, or else which member has the
 // same node ID.
 func (s *Status) Lists(raftID string) (ok bool, other string) {
 	for _, sv := range s.Servers {

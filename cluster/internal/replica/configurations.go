@@ -32,7 +32,7 @@ type Configuration struct {
 	Servers []raft.Server
 }
 
-// lists reports whether RaftID is a member.
+// lists reports whether raftID is a member.
 func (c Configuration) lists(raftID raft.ServerID) bool {
 	return slices.ContainsFunc(c.Servers, func(s raft.Server) bool { return s.ID == raftID })
 }

@@ -144,7 +144,7 @@ func (rp *Replica) Configuration() raft.Configuration {
 	return rp.Stored
 }
 
-// Known reports whether RaftID is a member. If not, conflict is any member with the same node ID.
+// Known reports whether raftID is a member. If not, conflict is any member with the same node ID.
 func (rp *Replica) Known(raftID string) (ok bool, conflict string) {
 	for _, s := range rp.Configuration().Servers {
 		if string(s.ID) == raftID {

@@ -40,7 +40,7 @@ func TestStickyCheckOutlastsAClosedConnection(t *testing.T) {
 func TestStickyCheckOfASilentNodeEndsAtItsTimeout(t *testing.T) {
 	ln := nettest.Listen(t)
 	c := remote{cmdutil.Remote{Client: client.Client{Addr: ln.Addr().String(), AnyState: true}}}
-	_, err = c.notReady(t.Context(), 2*time.Second, true)
+	_, err := c.notReady(t.Context(), 2*time.Second, true)
 	if err == nil || !strings.Contains(err.Error(), "waiting for a reply") {
 		t.Errorf("got %v, want a timeout while waiting for a reply", err)
 	}

@@ -13,10 +13,10 @@ type Group struct {
 	running sync.WaitGroup
 }
 
-// Loop makes the calls 0, 1, 2 and so on, each a pause after the end of the previous one.
+// Loop makes the calls 0, 1, 2 and so on, each a pause after the end of the previous one. It makes at least one.
 func (g *Group) Loop(pause time.Duration, call func(n int)) {
 	g.running.Go(func() {
-		for n := 0; !g.stopped.Load(); n++ {
+		for n := 0; n == 0 || !g.Stopped(); n++ {
 			call(n)
 			time.Sleep(pause)
 		}
@@ -29,7 +29,9 @@ func (g *Group) Every(interval time.Duration, first time.Time, call func(n int, 
 	g.Loop(0, func(n int) {
 		due := first.Add(time.Duration(n) * interval)
 		time.Sleep(time.Until(due))
-		g.running.Go(func() { call(n, due) })
+		if !g.Stopped() {
+			g.running.Go(func() { call(n, due) })
+		}
 	})
 }
 
