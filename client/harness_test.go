@@ -12,7 +12,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/client/internal/testserver"
-	"limitd/internal/testutil/testenv"
 )
 
 // rig is a client of the real limiter, which runs in a child process. Sleeping moves the clock of both.
@@ -124,7 +123,11 @@ func denial(t *testing.T, err error) Decision {
 
 func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
-	testenv.Poller(time.Minute, 5*time.Millisecond)(t, "the condition", ok)
+	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the condition never held")
+		}
+	}
 }
 
 func commitStats(c *Client) Stats {

@@ -10,7 +10,7 @@ import (
 // `go mod tidy` fetches the dependencies of an imported package's tests, so a test that imported
 // the server would add Raft and Lua to every user's module.
 func TestTheClientHasNoServerDependency(t *testing.T) {
-	helpers := []string{"limitd/client/internal/testserver", "limitd/internal/testutil/nettest", "limitd/internal/testutil/testenv"}
+	helpers := []string{"limitd/client/internal/testserver", "limitd/internal/testutil/nettest"}
 	pkg := must(build.ImportDir(".", 0))
 	check := func(who string, imports []string, allowed ...string) {
 		for _, path := range imports {
