@@ -30,15 +30,15 @@ func TestFlagsOverVariablesOverFile(t *testing.T) {
 
 func TestErrorsNameTheirOrigin(t *testing.T) {
 	for want, env := range map[string]values{
-		`LIMITD_LIMITS_MAX_IDS: "x" is not a whole number`:        {"LIMITD_LIMITS_MAX_IDS": "x"},
-		"LIMITD_LIMITS_MAX_HOLD: 0s is below":                     {"LIMITD_LIMITS_MAX_HOLD": "0"},
-		`LIMITD_LISTEN: "x" is not host:port`:                     {"LIMITD_LISTEN": "x"},
-		"LIMITD_TLS_CERT: requires tls.key":                       {"LIMITD_TLS_CERT": "x"},
-		"expected 1 to 16 passwords, found 0":                     {"LIMITD_PASSWORDS_FILE": testenv.TempFile(t, " \n")},
-		"found 17":                                                {"LIMITD_PASSWORDS_FILE": testenv.TempFile(t, strings.Repeat("x\n", 17))},
-		"not UTF-8":                                               {"LIMITD_PASSWORDS_FILE": testenv.TempFile(t, "x\x00y\x00")},
-		"larger than":                                             {"LIMITD_PASSWORDS_FILE": "/dev/zero"},
-		"f:15: user[0].password_env: PW: the variable is not set": nil,
+		`LIMITD_LIMITS_MAX_IDS: "x" is not a whole number`:           {"LIMITD_LIMITS_MAX_IDS": "x"},
+		"LIMITD_LIMITS_MAX_HOLD: 0s is below":                        {"LIMITD_LIMITS_MAX_HOLD": "0"},
+		`LIMITD_LISTEN: "x" is not host:port`:                        {"LIMITD_LISTEN": "x"},
+		"LIMITD_TLS_CERT: requires tls.key":                          {"LIMITD_TLS_CERT": "x"},
+		"expected 1 to 16 passwords, found 0":                        {"LIMITD_PASSWORDS_FILE": testenv.TempFile(t, " \n")},
+		"found 17":                                                   {"LIMITD_PASSWORDS_FILE": testenv.TempFile(t, strings.Repeat("x\n", 17))},
+		"not UTF-8":                                                  {"LIMITD_PASSWORDS_FILE": testenv.TempFile(t, "x\x00y\x00")},
+		"larger than":                                                {"LIMITD_PASSWORDS_FILE": "/dev/zero"},
+		"file:15: user[0].password_env: PW: the variable is not set": nil,
 	} {
 		_, err := loadLayers(t, threeNodes+"[[user]]\nname='a'\npassword_env='PW'\ncommands=['read']", env, nil)
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -47,7 +47,7 @@ func Command(args ...string) []byte {
 	return b
 }
 
-// Answer answers each command on conn with the RESP text that reply returns, until conn fails.
+// Answer answers each command on conn with the RESP text that reply returns, until conn fails or sends nonsense.
 func Answer(conn net.Conn, reply func(args []string) string) {
 	defer conn.Close()
 	in := bufio.NewReaderSize(conn, 64<<10) // takes a whole pipeline, which a net.Pipe needs
@@ -65,14 +65,14 @@ func StartRESP(t testing.TB, reply func(conn net.Conn, args []string) string) st
 
 func readCommand(in *bufio.Reader) ([]string, error) {
 	var count int
-	if _, err := fmt.Fscanf(in, "*%d\n", &count); err != nil {
-		return nil, err
+	if _, err := fmt.Fscanf(in, "*%d\n", &count); err != nil || count < 1 || count > 1<<10 {
+		return nil, fmt.Errorf("a command of %d arguments: %v", count, err)
 	}
 	args := make([]string, count)
 	for i := range args {
 		var size int
-		if _, err := fmt.Fscanf(in, "$%d\n", &size); err != nil {
-			return nil, err
+		if _, err := fmt.Fscanf(in, "$%d\n", &size); err != nil || size < 0 || size > 1<<20 {
+			return nil, fmt.Errorf("an argument of %d bytes: %v", size, err)
 		}
 		arg := make([]byte, size+len("\r\n"))
 		if _, err := io.ReadFull(in, arg); err != nil {
