@@ -16,7 +16,7 @@ func TestErrorOfApplyThatIsCertain(t *testing.T) {
 		raft.ErrLeadershipTransferInProgress: fsm.Refused,
 		raft.ErrLeadershipLost:               fsm.Unknown,
 		raft.ErrRaftShutdown:                 fsm.Unknown,
-		raft.ErrAbortedByRestore:           fsm.Unknown,
+		raft.ErrAbortedByRestore:             fsm.Unknown,
 		errors.New("input/output error"):     fsm.Unknown,
 	} {
 		if got := OutcomeOf(err); got != want {
