@@ -233,7 +233,8 @@ func AskAsStranger(ctx context.Context, port peer.Stranger, addrs []string, time
 		go func() {
 			a := Answer{Member: env.Member{Peer: addr}}
 			s, err := statusReply(port.AskAsStranger(ctx, addr, peer.KindStatus, timeout))
-			if a.Err = err; err == nil {
+			a.Err = err
+			if err == nil {
 				a.Status = &s
 			}
 			answers <- a

@@ -160,7 +160,8 @@ func (pv *View) Roster() []NodeInfo {
 // AskPeer polls a node, and records its status if the expected node has answered.
 func (pv *View) AskPeer(m NodeInfo) Answer {
 	a := Answer{Member: env.Member{ID: m.ID, Peer: m.Peer}}
-	if a.Err = pv.replica.Transport.Severed(raft.ServerID(m.RaftID)); a.Err != nil {
+	a.Err = pv.replica.Transport.Severed(raft.ServerID(m.RaftID))
+	if a.Err != nil {
 		return a
 	}
 	s, err := AskAnyone(pv.Port, m.Peer, env.CheckEvery)
@@ -169,7 +170,8 @@ func (pv *View) AskPeer(m NodeInfo) Answer {
 	} else {
 		pv.wiped.Delete(m.RaftID)
 	}
-	if a.Err = err; err != nil {
+	a.Err = err
+	if err != nil {
 		return a
 	}
 	a.Status = &s
