@@ -59,12 +59,3 @@ func FreeAddrs(n int) ([]string, error) {
 	}
 	return addrs, nil
 }
-
-// Sleep waits for d or until ctx ends, and reports whether ctx is still active.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
-}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"limitd/internal/testutil/launch"
 	"limitd/proc"
 )
 
@@ -47,7 +48,7 @@ func (p processors) stolen(since processors) float64 {
 }
 
 // rssAnon is the memory of the process that no file backs, in bytes.
-func rssAnon(p *proc.Process) (int64, error) { return proc.Memory(p.PID(), "RssAnon") }
+func rssAnon(p *proc.Process) (int64, error) { return launch.Memory(p.PID(), "RssAnon") }
 
 // cpuOf is the processor time that some processes use while f runs.
 func cpuOf(procs []*proc.Process, f func() error) (used time.Duration, err error) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/bench/load"
+	"limitd/internal/base/osutil"
 )
 
 const (
@@ -90,10 +91,6 @@ func drive(ctx context.Context, p load.Plan, allowed bool) (*load.Result, error)
 func micro(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
 
 func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
+	osutil.Sleep(ctx, d)
+	return ctx.Err()
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/internal/testutil/launch"
 	"limitd/proc"
 	"limitd/proc/nodes"
 )
@@ -116,7 +117,7 @@ func proxyMemory(ctx context.Context, e *env) (*result, error) {
 
 // idleMemory adds the memory of the proxy to res, a second after each connection has made a call.
 func (f *front) idleMemory(ctx context.Context, res *result) error {
-	empty, err := proc.Memory(f.proc.PID(), "VmRSS")
+	empty, err := launch.Memory(f.proc.PID(), "VmRSS")
 	if err != nil {
 		return err
 	}
@@ -135,7 +136,7 @@ func (f *front) idleMemory(ctx context.Context, res *result) error {
 	if open := client.PoolStats().TotalConns; open != idleConnections {
 		return fmt.Errorf("%d connections are open, not %d", open, idleConnections)
 	}
-	resident, err := proc.Memory(f.proc.PID(), "VmRSS")
+	resident, err := launch.Memory(f.proc.PID(), "VmRSS")
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 )
 
 // proxy is a limitd proxy of either build.
@@ -27,7 +28,7 @@ func startProxy(t *testing.T, bin string, c *framework.Cluster, flags ...string)
 	t.Helper()
 	const maxShards = 3
 	port, http := framework.ReserveLocal(t, maxShards), framework.ReserveAddr(t, 1)
-	args := []string{"proxy", "--addr", framework.Addresses(c.Nodes...), "--listen", framework.Addr(port), "--http-listen", http, "--timeout", "30s"}
+	args := []string{"proxy", "--addr", fixture.Addresses(c.Nodes...), "--listen", framework.Addr(port), "--http-listen", http, "--timeout", "30s"}
 	p := proxy{
 		Process: framework.LaunchProgram(t, bin, nil, c.Dir, "proxy of "+filepath.Base(bin), append(args, flags...)...),
 		port:    port,

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 )
 
 // quarterTags has a hash tag for each quarter of the slots, in their order.
@@ -25,7 +26,7 @@ func split(t *testing.T, bin string, source *framework.Cluster) *framework.Clust
 	nd.Args = []string{"serve", "--node", nd.ID, "--data-dir", nd.DataDir, "--listen", nd.Addr, "--peer-listen", nd.PeerAddr, "--discover", nd.PeerAddr, "--voters", "1"}
 	c.StartBuild(bin, nd)
 	nd.AwaitLog("limitd cluster init")
-	framework.MustRun(t, ".", bin, "shard", "split", "--addr", framework.Addresses(source.Nodes...), "--to", nd.Addr, "--allow-pause")
+	framework.MustRun(t, ".", bin, "shard", "split", "--addr", fixture.Addresses(source.Nodes...), "--to", nd.Addr, "--allow-pause")
 	return c
 }
 
@@ -59,7 +60,7 @@ func TestReleaseShardsSurviveRollingUpgrade(t *testing.T) {
 		for _, tag := range quarterTags {
 			first.Leader().Client.MustThrottle(tag, 9, 1, 3600, 4)
 		}
-		framework.MustRun(t, ".", rel.bin, "shard", "enable", "--addr", framework.Addresses(first.Nodes...))
+		framework.MustRun(t, ".", rel.bin, "shard", "enable", "--addr", fixture.Addresses(first.Nodes...))
 		second := split(t, rel.bin, first)
 
 		proxies := []proxy{startProxy(t, rel.bin, first, "--cluster"), startProxy(t, framework.Binary, first, "--cluster")}
@@ -115,7 +116,7 @@ func TestReleaseShardsSurviveRollingUpgrade(t *testing.T) {
 		counters.AwaitProgress()
 		counters.Stop()
 		wantOwners(0, 0, 1, 2)
-		framework.MustRun(t, ".", rel.bin, "shard", "list", "--addr", framework.Addresses(first.Nodes...))
+		framework.MustRun(t, ".", rel.bin, "shard", "list", "--addr", fixture.Addresses(first.Nodes...))
 		first.AwaitSameHash(first.Nodes...)
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 	"limitd/internal/testutil/nettest"
 	"limitd/internal/testutil/testcert"
 )
@@ -75,7 +76,7 @@ func info(nd *framework.Node, field string) int64 {
 
 // startProxy starts a proxy for the nodes, and returns its address and the URL of its metrics.
 func startProxy(t *testing.T, nodes []*framework.Node, flags ...string) (addr, metrics string) {
-	return framework.StartProxy(t, append(flags, "--addr", framework.Addresses(nodes...))...)
+	return fixture.StartProxy(t, append(flags, "--addr", fixture.Addresses(nodes...))...)
 }
 
 // client counts on a key of its own. It never retries or reconnects by itself.

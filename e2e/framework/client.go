@@ -13,8 +13,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/internal/base/osutil"
 	"limitd/internal/testutil/testenv"
-	"limitd/proc/nodes"
 )
 
 // ThrottleReply is the reply of CL.THROTTLE: limited, limit, remaining, retry_after and reset_after.
@@ -74,7 +74,7 @@ func (c Client) MustThrottle(key string, burst, count, period, quantity int64) T
 // InfoFields returns the fields of INFO, or an empty map if the node does not answer.
 func (c Client) InfoFields() map[string]string {
 	text, _ := c.Do(context.Background(), "INFO").Text()
-	return nodes.ParseInfo(text)
+	return osutil.Fields(text)
 }
 
 // hashes is RL.HASH as index to hash, and the newest index.

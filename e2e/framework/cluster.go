@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -48,20 +47,13 @@ func NewClusterIn(t testing.TB, dir string, n int, settings string) *Cluster {
 	t.Helper()
 	c := &Cluster{T: t, Dir: t.TempDir()}
 	c.ConfigFile = filepath.Join(c.Dir, "cluster.toml")
-	testenv.Must(t, os.WriteFile(c.ConfigFile, []byte(settings+"\n"), 0o600))
 	for i := range n {
-		c.ListNode(fmt.Sprintf("n%d", i+1), dir)
+		nd := c.newNode(fmt.Sprintf("n%d", i+1), dir)
+		nd.Args = []string{"serve", "--config", c.ConfigFile, "--node", nd.ID}
+		settings += fmt.Sprintf("\n[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q", nd.ID, nd.Addr, nd.PeerAddr, nd.DataDir)
 	}
+	testenv.Must(t, os.WriteFile(c.ConfigFile, []byte(settings+"\n"), 0o600))
 	return c
-}
-
-// ListNode adds a node to the configuration file, without starting it. Its data directory is in dir.
-func (c *Cluster) ListNode(id, dir string) *Node {
-	nd := c.newNode(id, dir)
-	nd.Args = []string{"serve", "--config", c.ConfigFile, "--node", id}
-	entry := fmt.Sprintf("[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q\n", id, nd.Addr, nd.PeerAddr, nd.DataDir)
-	testenv.Must(c.T, os.WriteFile(c.ConfigFile, []byte(testenv.ReadFile(c.T, c.ConfigFile)+entry), 0o600))
-	return nd
 }
 
 func (c *Cluster) newNode(id, dir string) *Node {
@@ -232,22 +224,4 @@ func (c *Cluster) AwaitFollower(nd *Node) {
 		}
 		return nd.Client.InfoFields()["raft_role"] == "follower"
 	})
-}
-
-// Addresses returns the value of --addr for some nodes.
-func Addresses(nodes ...*Node) string {
-	var all []string
-	for _, nd := range nodes {
-		all = append(all, nd.Addr)
-	}
-	return strings.Join(all, ",")
-}
-
-// StartProxy starts `limitd proxy` and waits until it can resend. It returns its address and the URL of its metrics.
-func StartProxy(t *testing.T, flags ...string) (addr, metrics string) {
-	addr, http := ReserveAddr(t, 1), ReserveAddr(t, 1)
-	Launch(t, t.TempDir(), "proxy "+addr, slices.Concat([]string{"proxy"}, flags, []string{"--listen", addr, "--http-listen", http})...)
-	metrics = "http://" + http + "/metrics"
-	AwaitHTTP(t, metrics, 200, "limitd_proxy_can_resend 1")
-	return addr, metrics
 }

@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/launch"
 	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/timing"
-	"limitd/proc"
 )
 
 var hostileFor = flag.Duration("hostile", 5*time.Second, "run TestHostileClients for `DURATION`")
@@ -191,7 +191,7 @@ func askAndNeverRead(t testing.TB, address string) net.Conn {
 // rssAnon is the anonymous memory of a process, in bytes.
 func rssAnon(t testing.TB, pid int) int64 {
 	t.Helper()
-	used, err := proc.Memory(pid, "RssAnon")
+	used, err := launch.Memory(pid, "RssAnon")
 	testenv.Must(t, err)
 	return used
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -74,7 +75,7 @@ litellm_settings: { callbacks: limitd.litellm.budgets }
 router_settings: { num_retries: 0, disable_cooldowns: true }
 general_settings: { custom_auth: hooks.auth, master_key: os.environ/LITELLM_MASTER_KEY }
 `, provider)
-	return startLiteLLM(t, config, "LIMITD_ADDR="+framework.Addresses(c.Nodes...), "LIMITD_POLICY=llm", shortLoggingTimeout,
+	return startLiteLLM(t, config, "LIMITD_ADDR="+fixture.Addresses(c.Nodes...), "LIMITD_POLICY=llm", shortLoggingTimeout,
 		"LIMITD_USER=gateway", "LIMITD_PASSWORD=change-me", fmt.Sprint("LIMITD_HOLD_SECONDS=", completionTTL.Seconds()))
 }
 

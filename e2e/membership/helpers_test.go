@@ -4,28 +4,26 @@ package membership
 
 import (
 	"encoding/json"
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/testutil/testenv"
 )
 
 // isVoter says whether the node asked sees a member with this id as a voter.
 func isVoter(c framework.Client, id string) bool { return c.Members()[id].Is("voter") }
 
-// awaitExit waits until the node has ended by itself with this code, saying each of these words in its last line.
-func awaitExit(c *framework.Cluster, nd *framework.Node, code int, words ...string) {
-	c.T.Helper()
-	if got := nd.Wait(20 * time.Second); got != code {
-		c.T.Errorf("%s ended with code %d, want %d:\n%s", nd.ID, got, code, framework.Tail(nd.Out.String(), 10))
-	}
-	last := framework.Tail(nd.Out.String(), 1)
-	for _, w := range words {
-		if !strings.Contains(last, w) {
-			c.T.Errorf("%s does not say %q in its last line:\n%s", nd.ID, w, framework.Tail(nd.Out.String(), 5))
-		}
-	}
+// listNode adds a node to the configuration file, without starting it.
+func listNode(c *framework.Cluster, id string) *framework.Node {
+	nd := c.NewJoiner(id, c.Nodes[0])
+	nd.Args = []string{"serve", "--config", c.ConfigFile, "--node", id}
+	entry := fmt.Sprintf("[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q\n", id, nd.Addr, nd.PeerAddr, nd.DataDir)
+	testenv.Must(c.T, os.WriteFile(c.ConfigFile, []byte(testenv.ReadFile(c.T, c.ConfigFile)+entry), 0o600))
+	return nd
 }
 
 // awaitNodes waits until `cluster nodes --json` at a node gives these statuses, and a next

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 )
 
 // alone is a node that is started by flags, without an id, as a cluster of one.
@@ -83,7 +84,7 @@ func TestAListedNodeWaitsUntilItIsTakenIn(t *testing.T) {
 	t.Parallel()
 	c := framework.StartCluster(t, 3)
 	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
-	n4 := c.ListNode("n4", c.Dir)
+	n4 := listNode(c, "n4")
 	c.Start(n4)
 	line := "limitd cluster join n4 " + n4.PeerAddr + " --addr "
 	awaitOutput(c, n4, line)
@@ -105,7 +106,7 @@ func TestAListedNodeWaitsUntilItIsTakenIn(t *testing.T) {
 	c.AwaitVoters(30*time.Second, c.Nodes...)
 	c.Change(c.Nodes[1], "join", "n4", n4.PeerAddr) // done already, and no error
 
-	n5 := c.ListNode("n5", c.Dir)
+	n5 := listNode(c, "n5")
 	plain := n5.Args
 	n5.Args = append(plain[:len(plain):len(plain)], "--join", n4.Addr, "--non-voter")
 	c.Start(n5)
@@ -147,7 +148,7 @@ func TestANodeThatJoinsThroughNobody(t *testing.T) {
 	joining := n2.Args
 	n2.Args = without(joining, "--join")
 	c.Start(n2)
-	awaitExit(c, n2, 2, "--join")
+	fixture.AwaitExit(t, n2, 2, "--join")
 	n2.Args = joining
 	c.Start(n2)
 	awaitOutput(c, n2, "cannot join the cluster yet")
@@ -177,7 +178,7 @@ func TestANodeThatIsNotTakenInSaysWhy(t *testing.T) {
 		}
 	}
 	c.Start(x)
-	awaitExit(c, x, 2, "the cluster refused the join request", "limitd cluster remove "+first.ID)
+	fixture.AwaitExit(t, x, 2, "the cluster refused the join request", "limitd cluster remove "+first.ID)
 	c.AwaitReady(first)
 }
 
@@ -190,7 +191,7 @@ func TestALeaderThatLeavesAnswersFirst(t *testing.T) {
 	stay := c.Others(leader)
 	tr := framework.StartTraffic(t, 4, framework.TwoKeys, c.Nodes...)
 	c.Change(leader, "leave")
-	awaitExit(c, leader, 0, "left the cluster")
+	fixture.AwaitExit(t, leader, 0, "left the cluster")
 	tr.AwaitAdmissions("after the leader left")
 	framework.CheckNoneInDoubt(t, "after an orderly leave", tr.Sum(), tr.Began)
 	c.AwaitVoters(10*time.Second, stay...)
@@ -207,7 +208,7 @@ func TestTheLastOfThreeIsANodeOfItsOwn(t *testing.T) {
 	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
 	for _, goes := range c.Others(last) {
 		c.Change(last, "remove", goes.ID)
-		awaitExit(c, goes, 3, "removed")
+		fixture.AwaitExit(t, goes, 3, "removed")
 	}
 	tr.AwaitAdmissions("at the only voter")
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 )
 
 // Every test of this file changes the membership while clients of all nodes call,
@@ -35,7 +36,7 @@ func TestGrowFromThreeToFiveAndShrinkBack(t *testing.T) {
 	goes := c.Others(c.Leader())[0]
 	for range 2 {
 		c.Change(goes, "leave")
-		awaitExit(c, goes, 0)
+		fixture.AwaitExit(t, goes, 0)
 		stay = stay[:0]
 		for _, nd := range c.Nodes {
 			if nd.Running() {
@@ -65,12 +66,12 @@ func TestARemovedNodeSaysSo(t *testing.T) {
 			began := time.Now()
 			c.Change(stay[0], "remove", goes.ID)
 			t.Logf("removed in %v", time.Since(began))
-			awaitExit(c, goes, 3, "removed")
+			fixture.AwaitExit(t, goes, 3, "removed")
 			c.AwaitVoters(10*time.Second, stay...)
 			tr.AwaitAdmissions("without " + goes.ID)
 
 			c.Start(goes) // its directory still says that it is a member
-			awaitExit(c, goes, 3, "removed")
+			fixture.AwaitExit(t, goes, 3, "removed")
 			tr.Check(stay[0])
 			c.AwaitSameHash(stay...)
 		})
@@ -96,7 +97,7 @@ func TestADeadNodeIsRemovedAndStaysOut(t *testing.T) {
 			c.AwaitVoters(10*time.Second, stay...)
 			tr.AwaitAdmissions("without the dead node")
 			c.Start(dead)
-			awaitExit(c, dead, 3, "removed")
+			fixture.AwaitExit(t, dead, 3, "removed")
 			tr.Check(stay[0])
 			c.AwaitSameHash(stay...)
 		})
@@ -119,10 +120,10 @@ func TestAWipedNodeIsNoVoterUntilItHasJoined(t *testing.T) {
 
 	plain := wiped.Args
 	c.Start(wiped)
-	awaitExit(c, wiped, 3, "limitd cluster remove "+wiped.ID, "--join")
+	fixture.AwaitExit(t, wiped, 3, "limitd cluster remove "+wiped.ID, "--join")
 	wiped.Args = append(plain, "--join", stay[0].Addr)
 	c.Start(wiped)
-	awaitExit(c, wiped, 2, "limitd cluster remove "+wiped.ID)
+	fixture.AwaitExit(t, wiped, 2, "limitd cluster remove "+wiped.ID)
 	if got := stay[0].Client.Members()[wiped.ID].RaftID; got != old {
 		t.Errorf("%s is the member %q, and was %q", wiped.ID, got, old)
 	}
@@ -218,13 +219,13 @@ func TestChangesThatWouldLoseTheQuorumAreRefused(t *testing.T) {
 		stderr, code := c.TryChange(dead, "remove", follower.ID)
 		return code == 0 || strings.Contains(stderr, follower.ID+" is not a member")
 	})
-	awaitExit(c, follower, 3, "removed")
+	fixture.AwaitExit(t, follower, 3, "removed")
 	c.AwaitVoters(20*time.Second, leader, dead)
 	tr.AwaitAdmissions("with the node that was dead")
 
 	// Of the last two, one that is up may go; the last one never.
 	c.Change(dead, "remove", dead.ID)
-	awaitExit(c, dead, 3, "removed")
+	fixture.AwaitExit(t, dead, 3, "removed")
 	tr.AwaitAdmissions("at the last voter")
 	for _, force := range []string{"", "--force"} {
 		for _, verb := range [][]string{{"remove", leader.ID}, {"demote", leader.ID}, {"leave"}} {
@@ -349,7 +350,7 @@ func TestANodeJoinsWhileTheLeaderIsKilled(t *testing.T) {
 		c.Start(leader)
 		c.AwaitVoters(30*time.Second, c.Nodes...)
 		c.Change(through, "remove", n.ID)
-		awaitExit(c, n, 3, "removed")
+		fixture.AwaitExit(t, n, 3, "removed")
 		c.Nodes = c.Nodes[:3]
 	}
 	tr.Check(c.Nodes[0])
@@ -371,7 +372,7 @@ func TestAPausedNodeThatWasRemovedLearnsIt(t *testing.T) {
 	if err := paused.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	awaitExit(c, paused, 3, "removed")
+	fixture.AwaitExit(t, paused, 3, "removed")
 	tr.AwaitAdmissions("without the removed node")
 	tr.Check(stay[0])
 	c.AwaitSameHash(stay...)

@@ -91,7 +91,7 @@ func TestPasswords(t *testing.T) {
 	if out := stranger.Out.String(); !strings.Contains(out, "NOAUTH Authentication required.: configure the cluster's requirepass") {
 		t.Errorf("the stranger said:\n%s", framework.Tail(out, 5))
 	}
-	n3 := c.ListNode("n3", c.Dir)
+	n3 := listNode(c, "n3")
 	n3.Args = append(n3.Args, "--join", at.Addr)
 	c.Start(n3)
 	framework.Eventually(t, 20*time.Second, "n3 is a voter", func() bool {

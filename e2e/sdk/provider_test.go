@@ -17,6 +17,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -78,7 +79,7 @@ func testWorkersShareAProvider(t *testing.T, nodeDir string) {
 	var running sync.WaitGroup
 	for _, program := range [][]string{{"node", nodeDir + "/dist/workers.js"}, {"PYTHONPATH=" + source, python, "-B", "python/workers.py"}} {
 		running.Go(func() {
-			out, err := exec.CommandContext(ctx, "env", append(program, framework.Addresses(c.Nodes...), web.URL, key, limit, "10")...).CombinedOutput()
+			out, err := exec.CommandContext(ctx, "env", append(program, fixture.Addresses(c.Nodes...), web.URL, key, limit, "10")...).CombinedOutput()
 			if err != nil {
 				t.Errorf("%q: %v\n%s", program, err, out)
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 	"limitd/internal/testutil/testcert"
 	"limitd/jepsen/lab"
 )
@@ -94,7 +95,7 @@ func (c *cluster) startProxy(caFile string) {
 	for _, n := range c.nodes {
 		addrs = append(addrs, n.RESP())
 	}
-	c.proxy, _ = framework.StartProxy(c.t, "--addr", strings.Join(addrs, ","), "--cacert", caFile, "--sni", serverName)
+	c.proxy, _ = fixture.StartProxy(c.t, "--addr", strings.Join(addrs, ","), "--cacert", caFile, "--sni", serverName)
 }
 
 func (c *cluster) proxyURL() string { return "redis://:" + password + "@" + c.proxy }

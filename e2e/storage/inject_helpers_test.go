@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 	"limitd/internal/testutil/diskfault"
 	"limitd/internal/testutil/testenv"
 )
@@ -30,13 +30,5 @@ func inject(t testing.TB, nd *framework.Node, file, fault string) (undo func()) 
 // line says why.
 func stopsItself(t testing.TB, nd *framework.Node, words ...string) {
 	t.Helper()
-	if code := nd.Wait(20 * time.Second); code != 3 {
-		t.Errorf("%s ended with code %d, want 3", nd.ID, code)
-	}
-	last := framework.Tail(nd.Out.String(), 1)
-	for _, w := range append(words, "limitd: this node has stopped itself: ") {
-		if !strings.Contains(last, w) {
-			t.Errorf("the last line of %s does not say %q: %s", nd.ID, w, last)
-		}
-	}
+	fixture.AwaitExit(t, nd, 3, append(words, "limitd: this node has stopped itself: ")...)
 }

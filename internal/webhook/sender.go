@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/limiter"
 )
 
@@ -84,7 +85,7 @@ func (s *Sender) Configure(hooks []Hook) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
-		for len(next.entries) > 0 && sleep(ctx, s.pace.poll) {
+		for len(next.entries) > 0 && osutil.Sleep(ctx, s.pace.poll) {
 			if s.leading() {
 				s.lead(ctx, next.entries)
 			}
@@ -122,7 +123,7 @@ func (s *Sender) lead(ctx context.Context, entries []*entry) {
 		workers = append(workers, w)
 		running.Go(func() { w.run(ctx) })
 	}
-	for saved := time.Now(); sleep(ctx, s.pace.poll) && s.leading(); {
+	for saved := time.Now(); osutil.Sleep(ctx, s.pace.poll) && s.leading(); {
 		if time.Since(saved) >= s.pace.save {
 			stored, saved = s.save(workers, stored), time.Now()
 		}
@@ -154,7 +155,7 @@ func (s *Sender) awaitCursors(ctx context.Context, entries []*entry) []limiter.W
 				s.log.Warn("webhooks wait for their cursors", "error", err)
 			}
 		}
-		if !sleep(ctx, s.pace.firstRetry) || !s.leading() {
+		if !osutil.Sleep(ctx, s.pace.firstRetry) || !s.leading() {
 			return nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/limiter"
 )
 
@@ -33,19 +34,19 @@ func (w *worker) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if w.feed.LastEvent() <= w.after.Load() {
 			w.counts.oldest.Store(0)
-			sleep(ctx, w.pace.poll)
+			osutil.Sleep(ctx, w.pace.poll)
 			continue
 		}
 		page, err := w.feed.EventsAfter(w.after.Load(), pageSize)
 		if err != nil {
 			w.log.Debug("cannot read events for a webhook", "error", err)
 			w.counts.oldest.CompareAndSwap(0, w.feed.Date().UnixNano())
-			sleep(ctx, w.pace.firstRetry)
+			osutil.Sleep(ctx, w.pace.firstRetry)
 			continue
 		}
 		w.deliverPage(ctx, page)
 		if !page.More {
-			sleep(ctx, w.pace.poll) // a steady trickle of events is read in batches
+			osutil.Sleep(ctx, w.pace.poll) // a steady trickle of events is read in batches
 		}
 	}
 }
@@ -81,7 +82,7 @@ func (w *worker) deliver(ctx context.Context, e *limiter.Event) bool {
 	w.counts.oldest.Store(e.Time.UnixNano())
 	for failures := 0; ctx.Err() == nil; {
 		if !w.leading() {
-			sleep(ctx, w.pace.poll)
+			osutil.Sleep(ctx, w.pace.poll)
 			continue
 		}
 		retryAfter, err := w.post(ctx, m)
@@ -99,7 +100,7 @@ func (w *worker) deliver(ctx context.Context, e *limiter.Event) bool {
 		w.counts.failed.Add(1)
 		wait := w.pace.backoff(failures, retryAfter)
 		w.log.Warn("webhook delivery failed", "event", e.ID, "error", err, "failures", failures, "retry_in", wait.Round(time.Millisecond))
-		sleep(ctx, wait)
+		osutil.Sleep(ctx, wait)
 	}
 	return false
 }
@@ -123,14 +124,4 @@ var defaultPace = pace{
 func (p pace) backoff(failures int, retryAfter time.Duration) time.Duration {
 	wait := min(p.firstRetry<<min(failures-1, 20), p.longestRetry)
 	return min(max(wait-rand.N(wait/4), retryAfter), p.longestRetry)
-}
-
-// sleep reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -19,10 +19,10 @@ import (
 	"sync"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/jepsen/history"
 	"limitd/jepsen/lab"
 	"limitd/jepsen/workload"
-	"limitd/proc"
 )
 
 // Part of a lab that a nemesis has to itself: two that take the same part are not at
@@ -212,4 +212,4 @@ func (e *Env) wait(ctx context.Context, least, most time.Duration) bool {
 	return sleep(ctx, least+time.Duration(e.Rand.Int64N(int64(most-least)+1)))
 }
 
-var sleep = proc.Sleep
+var sleep = osutil.Sleep

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/jepsen/history"
 	"limitd/jepsen/workload"
-	"limitd/proc"
 )
 
 // client has one connection at a time, to one of its nodes.
@@ -205,4 +205,4 @@ func (c *client) readTotals(ctx context.Context, policy string, number int64) er
 	return nil
 }
 
-var sleep = proc.Sleep
+var sleep = osutil.Sleep

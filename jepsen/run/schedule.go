@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/jepsen/history"
 	"limitd/jepsen/nemesis"
-	"limitd/proc"
 )
 
 // Period is one period of the schedule, a line of schedule.jsonl: faults together, then
@@ -151,4 +151,4 @@ func (r *runner) together(ctx context.Context, p plan, stream uint64) error {
 	return all
 }
 
-var pause = proc.Sleep
+var pause = osutil.Sleep

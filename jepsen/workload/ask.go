@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"limitd/proc/nodes"
+	"limitd/internal/base/osutil"
 )
 
 // Times for which clients wait.
@@ -41,7 +41,7 @@ func (d Dialer) Info(node string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nodes.ParseInfo(fmt.Sprint(text)), nil
+	return osutil.Fields(fmt.Sprint(text)), nil
 }
 
 // Leader is the node that says it leads in the highest term, "" if none does.

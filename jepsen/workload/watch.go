@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/jepsen/history"
-	"limitd/proc/nodes"
 )
 
 // sampling is how often a node is asked of itself.
@@ -72,7 +72,7 @@ func sample(c *conn, r *history.Recorder) (s history.Sample, err error) {
 	if err != nil {
 		return s, err
 	}
-	f := nodes.ParseInfo(fmt.Sprint(text))
+	f := osutil.Fields(fmt.Sprint(text))
 	s.Role = f["raft_role"]
 	if s.Term, err = strconv.ParseUint(f["raft_term"], 10, 64); err != nil {
 		return s, err

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/jepsen/history"
-	"limitd/proc"
 )
 
 // Config of a workload.
@@ -122,4 +122,4 @@ func (w *Workload) leading() string {
 }
 
 // sleep until then; false if ctx ended before.
-func sleep(ctx context.Context, until time.Time) bool { return proc.Sleep(ctx, time.Until(until)) }
+func sleep(ctx context.Context, until time.Time) bool { return osutil.Sleep(ctx, time.Until(until)) }

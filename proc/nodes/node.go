@@ -4,11 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/internal/base/osutil"
 	"limitd/proc"
 )
 
@@ -54,18 +54,7 @@ func Info(ctx context.Context, client *redis.Client, sections ...string) (map[st
 	if err != nil {
 		return nil, err
 	}
-	return ParseInfo(text), nil
-}
-
-// ParseInfo returns the fields in a reply to INFO.
-func ParseInfo(text string) map[string]string {
-	fields := make(map[string]string)
-	for line := range strings.Lines(text) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok && !strings.HasPrefix(name, "#") {
-			fields[name] = value
-		}
-	}
-	return fields
+	return osutil.Fields(text), nil
 }
 
 // NewClient never repeats a call: it could be charged twice, and who runs nodes counts

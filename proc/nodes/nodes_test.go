@@ -8,13 +8,6 @@ import (
 	"testing"
 )
 
-func TestParseInfo(t *testing.T) {
-	got := ParseInfo("# Raft\r\nraft_role:leader\r\nraft_leader_addr:127.0.0.1:6381\r\n\r\n# Limiter\r\nallowed:7\r\n")
-	if len(got) != 3 || got["raft_role"] != "leader" || got["raft_leader_addr"] != "127.0.0.1:6381" || got["allowed"] != "7" {
-		t.Errorf("ParseInfo = %v", got)
-	}
-}
-
 // What was to end a node must not end one of its earlier processes and leave the newest.
 func TestANodeIsItsNewestProcess(t *testing.T) {
 	c, err := New(Config{Dir: t.TempDir(), Program: script(t, "exec sleep 60")})

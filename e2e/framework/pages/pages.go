@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/internal/fixture"
 )
 
 // ThrottleReplies finds the replies of CL.THROTTLE in the trace of a shell script that runs redis-cli.
@@ -89,7 +90,7 @@ func StartProxy(t *testing.T, c *framework.Cluster) string {
 // StartProxyCommand runs limitd with the words of command on a free port, and returns the address once the
 // proxy can resend.
 func StartProxyCommand(t *testing.T, command string) string {
-	addr, _ := framework.StartProxy(t, strings.Fields(command)[1:]...)
+	addr, _ := fixture.StartProxy(t, strings.Fields(command)[1:]...)
 	return addr
 }
 

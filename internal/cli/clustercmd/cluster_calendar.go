@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"limitd/internal/base/osutil"
 	"limitd/internal/cli/cmdutil"
 	"limitd/internal/client"
 )
@@ -105,8 +106,7 @@ func (c *remote) calendar(ctx context.Context) (calendarInfo, error) {
 		return calendarInfo{}, err
 	}
 	fields := map[string]int64{}
-	for line := range strings.Lines(fmt.Sprint(reply)) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+	for name, value := range osutil.Fields(fmt.Sprint(reply)) {
 		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
 			fields[name] = n
 		}

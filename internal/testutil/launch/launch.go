@@ -8,11 +8,13 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/internal/testutil/testenv"
 	"limitd/proc"
 )
@@ -84,4 +86,15 @@ func (p *Proxy) Get(path string) (string, error) {
 		err = fmt.Errorf("%s: %s: %s", path, response.Status, body)
 	}
 	return string(body), err
+}
+
+// Memory is a field of a process's status in /proc, such as RssAnon, in bytes.
+func Memory(pid int, field string) (int64, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
+	var kB int64
+	_, err = fmt.Sscan(osutil.Fields(string(text))[field], &kB)
+	return kB << 10, err
 }

@@ -368,13 +368,8 @@ func (r *frameReader) uvarint() uint64 {
 }
 
 func (r *frameReader) varint() int64 {
-	v, n := binary.Varint(r.b)
-	if n <= 0 {
-		r.bad, r.b = true, nil
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
+	v := r.uvarint()
+	return int64(v>>1) ^ -int64(v&1)
 }
 
 func (r *frameReader) fail() { r.bad, r.b = true, nil }
