@@ -19,8 +19,9 @@ type Chunk struct {
 	parts  []Part  // memory of the calls' Parts
 	bodies []*Body // to return to the pool
 
-	batch forward.Batch
-	local engine.Reader
+	batch  forward.Batch
+	local  engine.Reader
+	staged staged
 }
 
 // partsKept is how many parts' memory a chunk keeps.

@@ -115,14 +115,14 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 	l.rounds.Serve(payload, timeout, reply)
 }
 
-// answer gives local answers where it can, and has the leader decide the other calls. A check that
-// is still undecided then gets the answer that its policy names in on_error.
+// answer gives local answers where it can, and has the leader decide the other calls.
+// A further wait or refusal here must also be excluded in needsOnlyARound.
 func (l *Limiter) answer(c *Chunk) {
 	if c.Attempt != nil {
 		c.Attempt.Decided = false // a call that waits is answered several times
 	}
 	n := 0
-	if l.cfg.Loading != nil && l.cfg.Loading() {
+	if l.loading() {
 		call.FailAll(c.Calls, Loading)
 	} else if l.enterShard(c) {
 		n = l.answerLocally(c)
@@ -130,6 +130,22 @@ func (l *Limiter) answer(c *Chunk) {
 			l.submitSupported(c, c.Calls[n:])
 		}
 	}
+	l.conclude(c, n)
+}
+
+func (l *Limiter) loading() bool { return l.cfg.Loading != nil && l.cfg.Loading() }
+
+// timeoutOf returns how long a batch may wait for the leader.
+func (l *Limiter) timeoutOf(c *Chunk) time.Duration {
+	if a := c.Attempt; a != nil && a.Timeout > 0 {
+		return min(l.cfg.RequestTimeout, a.Timeout)
+	}
+	return l.cfg.RequestTimeout
+}
+
+// conclude ends a batch whose first n calls were answered locally. Unless the client will resend it, a
+// check that is still undecided gets the answer that its policy names in on_error.
+func (l *Limiter) conclude(c *Chunk, n int) {
 	if c.Attempt != nil {
 		forward.Conclude(c.Attempt, c.Calls)
 	}

@@ -8,10 +8,7 @@ import (
 // submitSupported has the leader decide the calls that the cluster's feature level supports. It refuses
 // the others here, because an older leader would refuse the whole batch for one such call.
 func (l *Limiter) submitSupported(chunk *Chunk, calls []Call) {
-	timeout := l.cfg.RequestTimeout
-	if a := chunk.Attempt; a != nil && a.Timeout > 0 {
-		timeout = min(timeout, a.Timeout)
-	}
+	timeout := l.timeoutOf(chunk)
 	deadline := l.clock.After(timeout)
 	patience := timeout // for what comes before Submit
 	if l.sender.InOutage(chunk.Attempt) {

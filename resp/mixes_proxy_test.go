@@ -125,7 +125,11 @@ func (m *mix) sendBatch(cluster, node int, u *User, command []string) string {
 	if isCheck {
 		q.Slot[0] = 1
 	}
-	reply := m.batch(m.nodes[cluster][node], u, q)
+	first := q
+	if !m.down && q.Number%5 != 0 {
+		first.Flags = 0 // only then does the leader stage it with its group
+	}
+	reply := m.batch(m.nodes[cluster][node], u, first)
 	if reply.Outcome == link.Decided && !m.lowDisk.Load() { // on_error would answer each copy anew
 		first := reply.Replies
 		q.Flags |= link.Again

@@ -151,15 +151,27 @@ func (c *client) settleWithin(wait time.Duration) bool {
 // submit has the gathered calls answered, or returns why none of them was run.
 func (c *client) submit(wait time.Duration) error {
 	c.turn.end()
-	c.s.chunk.Receipts = &c.receipts
-	c.s.chunk.Routed = c.front != nil
-	if c.proxied.running {
-		c.numberCalls()
+	if c.proxied.staged {
+		c.srv.svc.Finish(c.user(), &c.s.chunk)
+		return nil
 	}
+	if c.proxied.running {
+		c.noteSubmitted()
+	}
+	c.addressCalls()
 	if wait > 0 {
 		return c.wait(wait)
 	}
 	return c.srv.svc.Do(c.user(), &c.s.chunk)
+}
+
+// addressCalls adds to the gathered calls what the limiter must know about their client.
+func (c *client) addressCalls() {
+	c.s.chunk.Receipts = &c.receipts
+	c.s.chunk.Routed = c.front != nil
+	if c.proxied.running {
+		c.s.chunk.Attempt = &c.proxied.attempt
+	}
 }
 
 // flush updates the statistics and writes the replies. A failed write ends the connection.

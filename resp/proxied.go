@@ -25,6 +25,13 @@ type proxied struct {
 	submitted bool          // the attempt has gone to the limiter
 	wouldWait bool          // see link.WouldWait
 
+	taken   int          // bytes of the commands that have been run
+	outcome link.Outcome // of running them
+
+	inGroup    bool // its goroutine has other parts to run, so it must not block
+	wouldBlock bool // so nothing has been run
+	staged     bool // its calls are in the link's limiter.Group
+
 	login     []byte // see link.Reply
 	loginUser *User  // whom login names
 }
@@ -70,18 +77,28 @@ func (c *client) runBatch(args [][]byte) {
 		c.s.out = redcon.AppendError(c.s.out, errKilled.Error())
 		return
 	}
-	c.runRequest(q)
+	c.runRequest(&q)
 }
 
 // runRequest runs a batch. The output must be empty, and then has the reply.
-func (c *client) runRequest(q link.Request) {
-	c.proxied = proxied{running: true, waited: q.Waited, attempt: limiter.Attempt{
+func (c *client) runRequest(q *link.Request) {
+	c.gatherRequest(q, false)
+	c.finishRequest()
+}
+
+// gatherRequest runs the commands of a batch, and may leave their calls gathered.
+func (c *client) gatherRequest(q *link.Request, inGroup bool) {
+	c.proxied = proxied{running: true, inGroup: inGroup, waited: q.Waited, attempt: limiter.Attempt{
 		Slot: q.Slot, Number: q.Number, Length: len(q.Commands), Again: q.Flags&link.Again != 0, Last: q.Flags&link.Last != 0,
 		Timeout: q.Timeout(),
 	}}
 	c.batch.changed = q.Flags&link.Piped != 0
-	var reply link.Reply
-	reply.Taken, reply.Outcome = c.runCommands(q.Commands)
+	c.proxied.taken, c.proxied.outcome = c.runCommands(q.Commands)
+}
+
+// finishRequest has the gathered calls answered, and makes the reply.
+func (c *client) finishRequest() {
+	reply := link.Reply{Taken: c.proxied.taken, Outcome: c.proxied.outcome}
 	c.settle()
 	c.proxied.running = false
 
@@ -136,6 +153,10 @@ func (c *client) runCommands(b []byte) (n int, _ link.Outcome) {
 		}
 		if alone && c.sharing != nil && c.mayWait(cmd) {
 			return 0, link.WouldWait
+		}
+		if alone && c.proxied.inGroup {
+			c.proxied.wouldBlock = true
+			break
 		}
 		n += taken
 		c.noteUnread(len(b) - n)
@@ -251,14 +272,12 @@ func (c *client) announceWait() {
 	}
 }
 
-// numberCalls gives the gathered calls the proxy's number, before they are submitted.
-func (c *client) numberCalls() {
+// noteSubmitted checks that a batch submits calls only once.
+func (c *client) noteSubmitted() {
 	if c.proxied.submitted {
 		panic("RL.BATCH submits calls twice under one number")
 	}
 	c.proxied.submitted = true
-	c.proxied.attempt.Followed = c.sharing != nil && c.sharing.run.unsubmitted.Add(-1) > 0
-	c.s.chunk.Attempt = &c.proxied.attempt
 }
 
 // moveWait is called after a call has waited for admission. If this node has cut the wait short because

@@ -10,16 +10,16 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/proxy/link"
+	"limitd/limiter"
 )
 
 // partsRun is one RL.RUN. Each part runs on a new client, so nothing passes from one session to another.
 type partsRun struct {
-	parts       []link.Part
-	replies     [][]byte // one for each part
-	next        atomic.Int32
-	unsubmitted atomic.Int32 // parts whose calls have not gone to the limiter
-	helpers     sync.WaitGroup
-	failure     atomic.Pointer[error] // ends the connection
+	parts   []link.Part
+	replies [][]byte // one for each part
+	group   limiter.Group
+	helpers sync.WaitGroup        // the parts that have their own goroutines
+	failure atomic.Pointer[error] // ends the connection
 }
 
 // runParts is RL.RUN.
@@ -48,10 +48,7 @@ func (c *client) runParts(args [][]byte) {
 	}
 
 	r.replies = slices.Grow(r.replies[:0], len(r.parts))[:len(r.parts)]
-	r.next.Store(0)
-	r.unsubmitted.Store(int32(len(r.parts)))
-	r.work(c, l)
-	r.helpers.Wait()
+	r.runAll(c, l)
 	if failure := r.failure.Load(); failure != nil {
 		c.quit = *failure // the proxy resends each part alone
 		return
@@ -66,59 +63,94 @@ func (c *client) runParts(args [][]byte) {
 
 var spareClients = sync.Pool{New: func() any { return new(client) }}
 
-// work runs parts until none is left. A part may block until its round is committed, and the others
-// should be in the same round. So each goroutine first starts one more, which takes over if it blocks.
-func (r *partsRun) work(conn *client, l *proxyLink) {
+// runAll runs the parts on the link's goroutine. It gathers the calls of all, submits them together, and
+// then makes the replies. A part that could block before the submission gets its own goroutine.
+func (r *partsRun) runAll(conn *client, l *proxyLink) {
+	defer r.helpers.Wait()
+	var begun [link.MaxParts]*client
+	for i := range r.parts {
+		c := conn.clientFor(l, &r.parts[i])
+		r.guard(conn, func() {
+			if r.begin(c, l, &r.parts[i]) {
+				begun[i] = c
+				return
+			}
+			r.helpers.Go(func() { r.guard(conn, func() { r.finish(c, i) }) })
+		})
+	}
+	conn.srv.svc.Submit(&r.group)
+	for i, c := range begun[:len(r.parts)] {
+		if c != nil {
+			r.guard(conn, func() { r.finish(c, i) })
+		}
+	}
+}
+
+// guard turns a panic into the end of the connection. The other parts must finish first, because their
+// calls point into its read buffer.
+func (r *partsRun) guard(conn *client, step func()) {
 	defer func() {
 		if v := recover(); v != nil {
 			conn.srv.log.Error("a command panicked; its connection is closed", "client", conn.addr, "panic", v, "stack", string(debug.Stack()))
 			r.failure.Store(new(error(panicError{v})))
 		}
 	}()
-	helped := false
-	for {
-		i := int(r.next.Add(1)) - 1
-		if i >= len(r.parts) {
-			return
-		}
-		if !helped && i+1 < len(r.parts) {
-			helped = true
-			r.helpers.Go(func() { r.work(conn, l) })
-		}
-
-		c := spareClients.Get().(*client)
-		*c = client{srv: conn.srv, s: conn.srv.partPool.get(), mode: conn.mode, front: conn.front, addr: conn.addr, laddr: conn.laddr, ip: conn.ip}
-		c.proto.Store(2)
-		c.stats.began = conn.stats.began
-		if r.parts[i].Mode == link.MayWait {
-			c.out, c.watch = conn.out, conn.watch
-		} else {
-			c.sharing = l
-		}
-		c.runPart(l, &r.parts[i])
-		if c.quit == errGuessing {
-			r.failure.Store(&errGuessing)
-		}
-		r.replies[i] = append(r.replies[i][:0], c.s.out...)
-		c.count()
-		c.endTransaction()
-		conn.srv.partPool.put(c.s)
-		spareClients.Put(c)
-	}
+	step()
 }
 
-// runPart restores a session on a new client, and runs its batch. It leaves the reply in the output.
-func (c *client) runPart(l *proxyLink, part *link.Part) {
-	err := c.restorePart(l, part)
-	switch {
-	case c.proxied.wouldWait:
-		c.s.out = appendOutcome(c.s.out, link.WouldWait, nil)
-	case err != nil:
-		c.s.out = appendOutcome(c.s.out, link.Refused, err)
-	default:
-		c.updateGuest(nil) // so that a batch that waits can be listed and killed
-		c.runRequest(part.Request)
+// clientFor returns a new client for a part that has arrived on c.
+func (c *client) clientFor(l *proxyLink, part *link.Part) *client {
+	fresh := spareClients.Get().(*client)
+	*fresh = client{srv: c.srv, s: c.srv.partPool.get(), mode: c.mode, front: c.front, addr: c.addr, laddr: c.laddr, ip: c.ip}
+	fresh.proto.Store(2)
+	fresh.stats.began = c.stats.began
+	if part.Mode == link.MayWait {
+		fresh.out, fresh.watch = c.out, c.watch
+	} else {
+		fresh.sharing = l
 	}
+	return fresh
+}
+
+// begin restores a part's session on c, and gathers its calls. It reports whether the link's goroutine may
+// finish the part: that is so if it is the only one, or will wait for nothing but the group's calls.
+func (r *partsRun) begin(c *client, l *proxyLink, part *link.Part) bool {
+	err := c.restorePart(l, part)
+	if c.proxied.wouldWait {
+		c.s.out = appendOutcome(c.s.out, link.WouldWait, nil)
+		return true
+	}
+	if err != nil {
+		c.s.out = appendOutcome(c.s.out, link.Refused, err)
+		return true
+	}
+	c.updateGuest(nil) // so that a batch that waits can be listed and killed
+	inGroup := len(r.parts) > 1
+	c.gatherRequest(&part.Request, inGroup)
+	if !inGroup || len(c.s.chunk.Calls) == 0 {
+		return !c.proxied.wouldBlock
+	}
+	c.addressCalls()
+	c.proxied.staged = c.srv.svc.Stage(&r.group, c.user(), &c.s.chunk)
+	return c.proxied.staged
+}
+
+// finish waits for the reply of part i, and releases its client.
+func (r *partsRun) finish(c *client, i int) {
+	switch {
+	case c.proxied.wouldBlock:
+		c.runRequest(&r.parts[i].Request)
+	case c.proxied.running:
+		c.finishRequest()
+	}
+	if c.quit == errGuessing {
+		r.failure.Store(&errGuessing)
+	}
+	r.replies[i] = append(r.replies[i][:0], c.s.out...)
+	c.count()
+	c.endTransaction()
+	c.srv.partPool.put(c.s)
+	spareClients.Put(c)
 }
 
 func (c *client) restorePart(l *proxyLink, part *link.Part) error {

@@ -13,6 +13,9 @@ import (
 const (
 	// groupFrom is how many batches must be under way to a node before further ones form groups.
 	groupFrom = 8
+	// busyFor is how long all batches then form groups. Callers return in waves, and the first of each
+	// wave would otherwise travel alone.
+	busyFor = 50 * time.Millisecond
 	// deadlineSlack is by how much a group's deadline may differ from a member's.
 	deadlineSlack = 50 * time.Millisecond
 )
@@ -20,7 +23,9 @@ const (
 // groups forms the groups for one node. A group is batches of several sessions that share a request and
 // its reply, which saves system calls at both ends. Its first member sends it, and the others wait.
 type groups struct {
-	underWay atomic.Int32 // batches on shared connections, or waiting for one
+	underWay  atomic.Int32 // batches on shared connections, or waiting for one
+	busyUntil atomic.Int64 // ns after made
+	made      time.Time
 
 	mu   sync.Mutex
 	open map[groupKey]*group
@@ -58,6 +63,18 @@ func (g *group) recycle() {
 	spareGroups.Put(g)
 }
 
+// enter counts a batch as under way, and reports whether it should form a group. With few callers it
+// should not: a denial would wait for its neighbour's commit, and there is CPU time to spare.
+func (gs *groups) enter() (busy bool) {
+	now := time.Since(gs.made)
+	if gs.underWay.Add(1) > groupFrom {
+		gs.busyUntil.Store(int64(now + busyFor))
+	}
+	return int64(now) < gs.busyUntil.Load()
+}
+
+func (gs *groups) leave() { gs.underWay.Add(-1) }
+
 // join adds a batch to the open group and returns nil, or else opens a group for the caller to send.
 func (gs *groups) join(key groupKey, s *session, part *link.Part, deadline time.Time) *group {
 	gs.mu.Lock()
@@ -83,8 +100,8 @@ func (gs *groups) seal(key groupKey, g *group) {
 
 // sendShared sends a batch on a connection of the shared pool, and reads s.reply.
 func (s *session) sendShared(n *node, part *link.Part, deadline time.Time) error {
-	busy := n.groups.underWay.Add(1) > groupFrom
-	defer n.groups.underWay.Add(-1)
+	busy := n.groups.enter()
+	defer n.groups.leave()
 	key := groupKey{s.state.loginHash, s.in.kind}
 	var g *group
 	if busy && part.Flags&link.Again == 0 { // a resend travels alone, in case it has broken its group

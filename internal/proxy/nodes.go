@@ -135,7 +135,7 @@ func (ns *nodes) add(a *address, up *upstream) *node {
 		status: up.greeting, err: errNotProbed, heard: time.Now(), dialed: time.Now(),
 	}
 	n.via.Store(a)
-	n.groups.open = map[groupKey]*group{}
+	n.groups = groups{made: time.Now(), open: map[groupKey]*group{}}
 	dial := func() (*upstream, error) { return ns.dialNode(ctx, n) }
 	shared := pool.Config[*upstream]{Dial: dial, Dialers: 1, Max: ns.cfg.MaxShared, MaxWait: borrowTimeout, Stats: &ns.poolStats}
 	if up.greeting.Linked() {

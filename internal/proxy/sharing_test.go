@@ -100,8 +100,8 @@ func (r *rig) sendAsGroup(clients []*conn, commands ...string) {
 	defer n.groups.underWay.Add(-groupFrom)
 	for i, c := range clients {
 		c.send(commands[i])
+		r.eventually("it has joined", func() bool { return int(n.groups.underWay.Load()) == groupFrom+i+1 })
 	}
-	r.eventually("all have joined", func() bool { return int(n.groups.underWay.Load()) == groupFrom+len(clients) })
 }
 
 func TestBadPartHarmsOnlyItsClient(t *testing.T) {

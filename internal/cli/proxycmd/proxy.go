@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"runtime"
 	"strings"
 	"syscall"
 	"time"
@@ -138,6 +139,12 @@ func (f *proxyFlags) run(cmd *cobra.Command) error {
 	if err := f.check(); err != nil {
 		return err
 	}
+	// On one thread, all sessions that are ready join one group, and no time goes into waking other threads.
+	// A mirror and a proxy for many shards have more work than one thread can do.
+	if os.Getenv("GOMAXPROCS") == "" && f.mirror == "" && !f.cluster {
+		runtime.GOMAXPROCS(1)
+		defer runtime.SetDefaultGOMAXPROCS()
+	}
 	f.cfg.Log = log
 	f.cfg.MaxClients = fitDescriptors(f.cfg.MaxClients, log)
 	p, err := f.assemble(cmd)
@@ -169,7 +176,7 @@ func (f *proxyFlags) run(cmd *cobra.Command) error {
 		defer server.Close()
 		go server.Serve(netutil.LimitListener(httpLn, maxProxyHTTP))
 	}
-	log.Info("proxying", "listen", f.listen, "max_clients", f.cfg.MaxClients, "version", f.version)
+	log.Info("proxying", "listen", f.listen, "max_clients", f.cfg.MaxClients, "threads", runtime.GOMAXPROCS(0), "version", f.version)
 	if f.extension {
 		err = serveAsExtension(ctx, p, ln)
 	} else {

@@ -9,7 +9,8 @@ import (
 
 // Attempt describes a batch that its client numbers and resends itself, as limitd proxy does.
 type Attempt struct {
-	Followed bool // by further batches that share its reply, and so should share its round
+	// Deprecated: it has no effect. Use Limiter.Stage for batches that should share a round.
+	Followed bool
 
 	Slot   call.Slot
 	Number uint64 // 0 below fsm.VersionBatches; a resend of writes then fails
@@ -60,10 +61,15 @@ func (s *Sender) submitNumbered(c Client, calls []call.Call, deadline int64) {
 		}
 		return
 	}
-	id := call.BatchID{Owner: calls[0].Owner, Slot: a.Slot, Number: a.Number, Again: a.Again}
-	id.Digest = call.RequestDigest(c.request(), a.Length)
+	id := c.attemptID(calls)
 	a.Decided = s.deliver(c, &id, calls, &retries{deadline: deadline})
 	a.Again = id.Again
+}
+
+// attemptID identifies the batch in c.frame by its client's number.
+func (c Client) attemptID(calls []call.Call) call.BatchID {
+	a := c.Attempt
+	return call.BatchID{Owner: calls[0].Owner, Slot: a.Slot, Number: a.Number, Again: a.Again, Digest: call.RequestDigest(c.request(), a.Length)}
 }
 
 const notNumbered = "INDOUBT a node failed during this call, which cannot be resent until all members are upgraded; perhaps charged, do not retry blindly"

@@ -22,6 +22,13 @@ type Batch struct {
 // Index is that of the newest entry with effects of the calls that were submitted with b.
 func (b *Batch) Index() uint64 { return b.index }
 
+func (b *Batch) ownTask() *rounds.Task {
+	if b.task == nil {
+		b.task = new(rounds.Task)
+	}
+	return b.task
+}
+
 // request returns what encode has written, without room for a header.
 func (b *Batch) request() []byte { return b.frame[call.BatchHeaderSize:] }
 

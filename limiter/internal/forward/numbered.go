@@ -127,10 +127,17 @@ func (s *Sender) sendCopy(c Client, id *call.BatchID, calls []call.Call, deadlin
 	call.FailAll(calls[n:], rest)
 
 	n = answered(calls)
-	for i := n; i < len(calls); i++ {
-		id.Again = id.Again || calls[i].Status == call.InDoubt
-	}
+	id.Again = id.Again || anyInDoubt(calls[n:])
 	return n, refused
+}
+
+func anyInDoubt(calls []call.Call) bool {
+	for i := range calls {
+		if calls[i].Status == call.InDoubt {
+			return true
+		}
+	}
+	return false
 }
 
 // answered returns the number of calls before those at the end that have no answer.

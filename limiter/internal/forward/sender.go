@@ -97,11 +97,7 @@ func (s *Sender) route(except string, c Client, calls []call.Call, deadline int6
 
 // decideHere is route on the leader: it submits the calls for a round, and waits.
 func (s *Sender) decideHere(c Client, id *call.BatchID, calls []call.Call, deadline int64) (int, call.Status) {
-	if c.task == nil {
-		c.task = new(rounds.Task)
-	}
-	c.task.Followed = c.Attempt != nil && c.Attempt.Followed
-	n, at, status := s.rounds.Decide(c.task, id, calls, deadline)
+	n, at, status := s.rounds.Decide(c.ownTask(), id, calls, deadline)
 	c.notePosition(at)
 	return n, status
 }

@@ -1,8 +1,8 @@
 // Package rounds is the leader's loop. It queues calls, has the engine decide them in rounds, proposes
 // the effects of each round as one entry, and answers the calls once that is applied.
 //
-// Calls enter through [Loop.Decide] on this node, or through [Loop.Serve] from another. The loop never
-// retries: it returns the calls that certainly had no effect, and their sender routes them again.
+// Calls enter through [Loop.Decide] or a [Group] on this node, or through [Loop.Serve] from another. The loop
+// never retries: it returns the calls that certainly had no effect, and their sender routes them again.
 //
 // # Terms
 //

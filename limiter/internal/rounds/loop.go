@@ -111,40 +111,47 @@ func (l *Loop) Stats() Stats {
 // The first n calls then have their answers, which may be errors, and at says where their effects are.
 // The others had no effect. If s is OK, they may be routed again; otherwise the queue has refused them with s.
 func (l *Loop) Decide(t *Task, id *call.BatchID, calls []call.Call, deadline int64) (n int, at call.Position, s call.Status) {
-	if t.done == nil {
-		t.done = make(chan struct{}, 1)
-	}
-	t.id = *id
-	t.reset(calls, deadline)
+	t.resetLocal(id, calls, deadline)
 	l.engine.CompileFor(calls)
 	if refusal := l.enqueue(t); refusal != call.OK {
 		return 0, call.Position{}, refusal
 	}
-	<-t.done
-	t.calls = nil
-	return t.next, t.at, call.OK
+	n, at = t.Await()
+	return n, at, call.OK
 }
 
 // enqueue hands a task to the rounds, which signal its submitter when it is finished. If the result is not
 // OK, the task was refused and nobody is signalled.
-//
-// A task normally joins the queue. An asynchronous one is decided into the open round, if there is
-// one: on this goroutine if no other is deciding, and otherwise by the goroutine of the backlog. It joins
-// the queue after all if decideAtOnce declines it, or if it was forwarded and another goroutine is deciding.
 func (l *Loop) enqueue(t *Task) call.Status {
+	l.prepare(t)
+	if q := l.decideOrChooseQueue(t); q != nil {
+		return q.push(t)
+	}
+	return call.OK
+}
+
+func (l *Loop) prepare(t *Task) {
 	t.batch, t.bytes = l.engine.Prepare(t.calls)
 	t.batch.ID = t.id
 	t.queued, t.kindOfNext = l.clock.Now(), 0
 	t.startBy = t.deadline - (t.deadline-t.queued)/4
+}
+
+// decideOrChooseQueue returns where a task must wait, or nil if it has decided the task.
+//
+// A task normally joins the queue. An asynchronous one is decided into the open round, if there is
+// one: on this goroutine if no other is deciding, and otherwise by the goroutine of the backlog. It joins
+// the queue after all if decideAtOnce declines it, or if it was forwarded and another goroutine is deciding.
+func (l *Loop) decideOrChooseQueue(t *Task) *queue {
 	if l.open.Load() == nil || !l.engine.Asynchronous(t.calls) {
-		return l.q.push(t)
+		return &l.q
 	}
 	if l.deciding.TryLock() {
 		if l.decideAtOnce(t) {
-			return call.OK
+			return nil
 		}
 	} else if !t.forwarded() {
-		return l.backlog.push(t)
+		return &l.backlog
 	}
-	return l.q.push(t)
+	return &l.q
 }

@@ -25,19 +25,3 @@ func TestRoundsThatWriteNothingAreNotHeldBack(t *testing.T) {
 		t.Error("a round after one that wrote does not gather calls")
 	}
 }
-
-func TestPacedRoundWaitsForTheRestOfAGroup(t *testing.T) {
-	for _, tc := range []struct {
-		want             int
-		followed, begins bool
-	}{{2, true, false}, {2, false, true}, {1, true, true}} {
-		var q queue
-		q.init(10, 10)
-		q.want = tc.want
-		q.push(&Task{Followed: true})
-		q.push(&Task{Followed: tc.followed})
-		if begins := len(q.wake) > 0; begins != tc.begins {
-			t.Errorf("%+v: the round begins: %v", tc, begins)
-		}
-	}
-}

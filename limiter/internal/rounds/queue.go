@@ -33,16 +33,36 @@ func (q *queue) init(maxCalls int, maxBytes int64) {
 // push adds a task. It returns Busy if there is no room for it, and TryAgain after close. To make
 // room, it may refuse tasks that are already waiting.
 func (q *queue) push(t *Task) call.Status {
+	q.mu.Lock()
 	evicted, s := q.add(t)
+	q.mu.Unlock()
 	for _, other := range evicted {
 		other.fail(call.Busy, call.Busy)
 	}
 	return s
 }
 
-func (q *queue) add(t *Task) (evicted []*Task, _ call.Status) {
+// pushAll is push for tasks between which no round may begin. It completes those that it refuses.
+func (q *queue) pushAll(tasks ...*Task) {
+	var refused []*Task
+	why := call.Busy
 	q.mu.Lock()
-	defer q.mu.Unlock()
+	for _, t := range tasks {
+		evicted, s := q.add(t)
+		refused = append(refused, evicted...)
+		if s != call.OK {
+			refused = append(refused, t)
+			why = s // a closed queue refuses all, and evicts none
+		}
+	}
+	q.mu.Unlock()
+	for _, t := range refused {
+		t.fail(why, why)
+	}
+}
+
+// add is push under q.mu. The caller must refuse the evicted tasks.
+func (q *queue) add(t *Task) (evicted []*Task, _ call.Status) {
 	if q.closed {
 		return nil, call.TryAgain
 	}
@@ -59,10 +79,6 @@ func (q *queue) add(t *Task) (evicted []*Task, _ call.Status) {
 			return evicted, call.Busy
 		}
 		evicted = append(evicted, victim)
-	}
-	pacing := q.want > 1 // so the pacer's timer begins the round if nothing follows after all
-	if pacing && t.Followed {
-		return evicted, call.OK
 	}
 	if len(q.tasks) >= q.want {
 		q.signal()

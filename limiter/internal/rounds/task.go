@@ -12,10 +12,6 @@ import (
 // The zero value is ready for [Loop.Decide]. A connection should reuse its task, because the pacer
 // recognises connections by it.
 type Task struct {
-	// Followed says that further tasks are about to come, whose callers get their answers together with
-	// this one's. If a round began between them, the pacer would next wait for callers who cannot return.
-	Followed bool
-
 	calls    []call.Call
 	id       call.BatchID // zero unless the batch is numbered
 	batch    engine.Batch
@@ -41,9 +37,25 @@ type Task struct {
 // reset prepares the task for other calls.
 func (t *Task) reset(calls []call.Call, deadline int64) {
 	t.calls = calls
-	t.next = 0
+	t.next, t.upTo = 0, 0
 	t.deadline = deadline
 	t.at = call.Position{}
+}
+
+// resetLocal is reset for a submitter on this node.
+func (t *Task) resetLocal(id *call.BatchID, calls []call.Call, deadline int64) {
+	if t.done == nil {
+		t.done = make(chan struct{}, 1)
+	}
+	t.id = *id
+	t.reset(calls, deadline)
+}
+
+// Await waits for a submitted task, and returns its result as [Loop.Decide] does.
+func (t *Task) Await() (n int, at call.Position) {
+	<-t.done
+	t.calls = nil
+	return t.next, t.at
 }
 
 // complete returns the task to its submitter, with the answers of calls[:next].
