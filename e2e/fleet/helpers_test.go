@@ -46,7 +46,7 @@ func startSecureCluster(t *testing.T, bin string) secureCluster {
 	}
 	addUser("ops", "commands = ['limit', 'read', 'admin']")
 	for i := range users {
-		addUser(fmt.Sprint("app", i), fmt.Sprintf("commands = ['data']\nkeys = ['app%d:*']", i))
+		addUser(fmt.Sprint("app", i), fmt.Sprintf("commands = ['data', 'limit']\nkeys = ['app%d:*']", i))
 	}
 	c := secureCluster{framework.NewCluster(t, 3, settings), ca}
 	for _, nd := range c.Nodes {

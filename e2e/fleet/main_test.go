@@ -18,6 +18,7 @@ var (
 	settle    = flag.Duration("settle", 6*time.Second, "time under load after each fault, and of each stream")
 	direct    = flag.Int("direct", 4000, "TLS clients that reconnect to the leader at once")
 	requests  = flag.Int("requests", 3000, "requests that each have their own connection")
+	waiters   = flag.Int("waiters", 900, "calls that wait at one proxy while the leader is killed")
 	streaming = flag.Int("streaming", 40, "clients that send without waiting for replies")
 )
 

@@ -172,7 +172,7 @@ func (ns *nodes) update(found map[string]*tls.Config) {
 func (ns *nodes) explore(ctx context.Context, a *address) {
 	for ctx.Err() == nil {
 		if ns.dialIsDue(a) {
-			up, err := dial(ctx, a, ns.self)
+			up, err := dial(ctx, a, ns.self, false)
 			ns.noteDial(a, up, osutil.Cause(err)) // without the port of this attempt
 		}
 		select {

@@ -136,23 +136,24 @@ func (ns *nodes) add(a *address, up *upstream) *node {
 	}
 	n.via.Store(a)
 	n.groups = groups{made: time.Now(), open: map[groupKey]*group{}}
-	dial := func() (*upstream, error) { return ns.dialNode(ctx, n) }
+	dial := func() (*upstream, error) { return ns.dialNode(ctx, n, false) }
+	dialInTurn := func() (*upstream, error) { return ns.dialNode(ctx, n, true) }
 	shared := pool.Config[*upstream]{Dial: dial, Dialers: 1, Max: ns.cfg.MaxShared, MaxWait: borrowTimeout, Stats: &ns.poolStats}
 	if up.greeting.Linked() {
 		shared.Warm = warmConnections
 	}
 	n.shared = pool.New(ctx, shared)
-	n.private = pool.New(ctx, pool.Config[*upstream]{Dial: dial, Dialers: privateDialers, Max: ns.cfg.MaxClients, LongLoans: true, MaxWait: borrowTimeout, Stats: &ns.poolStats})
+	n.private = pool.New(ctx, pool.Config[*upstream]{Dial: dialInTurn, Dialers: privateDialers, Max: ns.cfg.MaxClients, LongLoans: true, MaxWait: borrowTimeout, Stats: &ns.poolStats})
 	ns.byKey[n.key] = n
 	go ns.watch(ctx, n, up)
 	return n
 }
 
 // dialNode opens a connection to one particular node.
-func (ns *nodes) dialNode(ctx context.Context, n *node) (*upstream, error) {
+func (ns *nodes) dialNode(ctx context.Context, n *node, takeTurns bool) (*upstream, error) {
 	for range maxDetours {
 		a := n.via.Load()
-		up, err := dial(ctx, a, ns.self)
+		up, err := dial(ctx, a, ns.self, takeTurns)
 		if err != nil || nodeKey(a, up) == n.key {
 			return up, err
 		}

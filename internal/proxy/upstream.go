@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"limitd/internal/base/handshake"
 	"limitd/internal/base/socket"
 	"limitd/internal/proxy/link"
 )
@@ -27,7 +28,8 @@ type upstream struct {
 }
 
 // dial connects to whichever node is at an address, and agrees on the version of the protocol.
-func dial(ctx context.Context, a *address, self link.Proxy) (*upstream, error) {
+// Dials that can come in hundreds take turns, so that their handshakes delay neither calls nor probes.
+func dial(ctx context.Context, a *address, self link.Proxy, takeTurns bool) (*upstream, error) {
 	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", a.addr)
 	if err != nil {
 		return nil, err
@@ -35,12 +37,18 @@ func dial(ctx context.Context, a *address, self link.Proxy) (*upstream, error) {
 	conn = socket.Wrap(conn)
 	u := &upstream{conn: conn, socket: conn.(*socket.Conn)}
 	defer context.AfterFunc(ctx, u.Close)()
-	if config := a.tls.Load(); config != nil {
+	conn.SetDeadline(time.Now().Add(dialTimeout))
+	switch config := a.tls.Load(); {
+	case config == nil:
+	case takeTurns:
+		u.conn, err = handshake.Client(conn, config)
+	default:
 		u.conn = tls.Client(conn, config)
 	}
 	u.in = link.NewReader(u.conn)
-	u.conn.SetDeadline(time.Now().Add(dialTimeout))
-	err = u.greet(link.AppendLink(nil, self, nil))
+	if err == nil {
+		err = u.greet(link.AppendLink(nil, self, nil))
+	}
 	if err == nil && u.greeting.Older {
 		err = u.greet([]byte(link.Probe))
 	}

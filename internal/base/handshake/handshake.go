@@ -1,5 +1,5 @@
 // Package handshake bounds the TLS handshakes that a server computes at once, so that connecting clients
-// cannot starve Raft or the connected ones.
+// cannot starve Raft or the connected ones. [Client] does the same for a process that dials.
 //
 // A connection takes one of the process's places when its ClientHello has arrived, and returns it at its
 // next read, write or close. A place thus covers the key exchange and the signature, but never a wait for

@@ -1,0 +1,43 @@
+package handshake
+
+import (
+	"crypto/tls"
+	"net"
+	"runtime"
+)
+
+// clientPlace lets one client handshake compute at a time. It belongs to no synctest bubble either.
+var clientPlace = make(chan struct{}, 1)
+
+// Client is tls.Client with a handshake that takes turns with the others of this function. However many
+// there are, the process's other goroutines wait for only one. No turn covers a wait for the server.
+func Client(nc net.Conn, config *tls.Config) (*tls.Conn, error) {
+	turns := &clientConn{Conn: nc}
+	conn := tls.Client(turns, config)
+	beginTurn()
+	defer endTurn()
+	err := conn.Handshake()
+	turns.done = true
+	return conn, err
+}
+
+func beginTurn() {
+	clientPlace <- struct{}{}
+	runtime.Gosched() // Go would otherwise run each holder right after the previous one
+}
+
+func endTurn() { <-clientPlace }
+
+// clientConn gives up its turn while it reads. A handshake's writes fit into the socket's buffer.
+type clientConn struct {
+	net.Conn
+	done bool
+}
+
+func (c *clientConn) Read(b []byte) (int, error) {
+	if !c.done {
+		endTurn()
+		defer beginTurn()
+	}
+	return c.Conn.Read(b)
+}
