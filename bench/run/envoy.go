@@ -40,9 +40,6 @@ func (r envoyRow) result() *result {
 		res.name = "async, at the leader"
 	case r.Async:
 		res.name = "async"
-		res.free = false
-		res.bound = 1
-		res.stretch = 1.3
 	default:
 		res.name = "sync"
 	}
@@ -164,8 +161,8 @@ func (job isolatedJob) compare(ctx context.Context, e *env, limitd *rateLimiter,
 	defer func() { err = errors.Join(err, theirs.stop()) }()
 
 	var ourCPU, theirCPU, envoyCPU []float64
-	for range job.Rounds {
-		a, b, err := driveBoth(ctx, ours, theirs, e.plan(load.Plan{}))
+	for range job.Rounds * shortRounds {
+		a, b, err := driveBoth(ctx, ours, theirs, e.short(load.Plan{}))
 		if err != nil {
 			return err
 		}

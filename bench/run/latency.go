@@ -72,6 +72,12 @@ func (e *env) short(p load.Plan) load.Plan {
 	return p
 }
 
+// underQuota is short for servers with a CPU quota, whose queues fill and drain slowly.
+func underQuota(p load.Plan) load.Plan {
+	p.Warmup, p.Time = 500*time.Millisecond, 1500*time.Millisecond
+	return p
+}
+
 // drive runs a load that must be answered without an error, all calls allowed or none.
 func drive(ctx context.Context, p load.Plan, allowed bool) (*load.Result, error) {
 	r, err := load.Run(ctx, p)

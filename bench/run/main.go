@@ -5,8 +5,8 @@
 // It builds limitd, starts the nodes and what they are compared with in a
 // directory of its own, and loads both in turns; the figures that count are
 // ratios of one run, so that a slow machine is slow for both. It exits 1 if a
-// figure is missed, 2 if it could not be measured. All that it started is
-// stopped, by pid, and its directory removed.
+// figure has regressed or missed its target, and 2 if it could not be measured.
+// All that it started is stopped, by pid, and its directory removed.
 //
 // bench/README.md says what each row measures.
 package main
@@ -20,101 +20,17 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9/logging"
 
+	"limitd/internal/testutil/testcert"
+	"limitd/proc"
 	"limitd/proc/nodes"
 	"limitd/proc/timeslice"
 )
-
-// row is one measurement by the name that -rows knows it by.
-type row struct {
-	name    string
-	smoke   bool // one of those that are measured if none are named
-	measure measurement
-}
-
-type measurement func(context.Context, *env) (*result, error)
-
-// rows are in the order of measurement. bigRows come last, because their keys would slow the others.
-var rows = slices.Concat(serverRows, sdkRows(), bigRows)
-
-var serverRows = []row{
-	{"admitted", true, admittedAtLeader.measure},
-	{"denied", true, deniedAtLeader.measure},
-	{"denied-follower", true, deniedAtFollower.measure},
-	{"previous-admitted", false, againstPrevious(admittedAtLeader)},
-	{"previous-denied", false, againstPrevious(deniedAtLeader)},
-	{"previous-check", false, checkAgainstPrevious},
-	{"previous-sync-1", false, sync1.previousRate(0.95)},
-	{"previous-sync-50", false, sync50.previousRate(0.97)},
-	{"previous-async-1", false, async1.previousRate(0.95)},
-	{"previous-async-50", false, async50.previousRate(0.97)},
-	{"previous-async-follower", false, asyncFollower.previousRate(0.95)},
-	{"previous-script", false, asyncScript.previousRate(0.95)},
-	{"previous-cpu-script", false, asyncScript.previousCPU(1.05)},
-	{"previous-cpu-async", false, async50.previousCPU(1.05)},
-	{"previous-cpu-sync", false, sync1.previousCPU(1.05)},
-	{"previous-cpu-idle", false, idleCPU},
-	{"policy-check", false, policyCheck},
-	{"regional-latency", false, regionalLatency},
-	{"connections-1-durable", false, sync1.againstTrio(1, 1.3)},
-	{"connections-50-durable", false, sync50.againstTrio(1.7, 2)},
-	{"connections-1", false, sync1.againstBaseline(0, 0)},
-	{"connections-50", false, sync50.againstBaseline(0, 0)},
-	{"async-1", false, async1.againstBaseline(1, 1.2)},
-	{"async-50", false, async50.againstBaseline(1.4, 1.6)},
-	{"async-follower", false, asyncFollower.againstBaseline(0.4, 0.6)},
-	{"async-script", false, asyncScript.againstBaseline(1, 1.3)},
-	{"async-script-pipelined", false, pipelinedScript.againstBaseline(1.2, 2)},
-	{"proxy-script-async", false, asyncScript.proxied().againstBaseline(0, 0)},
-	{"proxy-script-sync", false, syncScript.proxied().againstBaseline(0, 0)},
-	{"proxy-script-durable", false, syncScript.proxied().againstTrio(0, 0)},
-	{"proxy-script-twemproxy", false, asyncScript.proxied().againstTwemproxy(0.75, 1)},
-	{"proxy-latency-async", false, asyncScript.proxied().at(2000).againstBaseline(0, 0)},
-	{"proxy-latency-durable", false, syncScript.proxied().at(2000).againstTrio(0, 0)},
-	{"proxy-previous-async-50", false, async50.proxied().previousRate(0.95)},
-	{"proxy-previous-script", false, syncScript.proxied().previousRate(0.95)},
-	{"proxy-previous-cpu", false, async500.proxied().previousLeaderCPU(1.05)},
-	{"proxy-previous-sync-1", false, sync1.proxied().previousRate(0.95)},
-	{"proxy-previous-sync-12", false, sync12.proxied().previousRate(0.95)},
-	{"proxy-previous-async-1", false, async1.proxied().previousRate(0.95)},
-	{"proxy-previous-async-12", false, async12.proxied().previousRate(0.95)},
-	{"proxy-memory", false, proxyMemory},
-	{"shards-scaling", false, shardScaling},
-	{"shards-cpu-pipelined", false, shardCPU("pipelined", shardPipelines)},
-	{"shards-cpu-callers", false, shardCPU(callerCount(shardCallers.Conns), shardCallers)},
-	{"shards-pause-moving", false, smallSplits.pause(movingKey, 1.5, 0.5)},
-	{"shards-pause-staying", false, smallSplits.pause(stayingKey, 0.1, 0)},
-	{"shards-million-moving", false, largeSplits.pause(movingKey, 0, 0)},
-	{"shards-million-staying", false, largeSplits.pause(stayingKey, 0, 0)},
-	{"envoy-sync", false, envoyRow{}.measure},
-	{"envoy-async", false, envoyRow{Async: true}.measure},
-	{"envoy-async-leader", false, envoyRow{Async: true, LeaderOnly: true}.measure},
-	{"envoy-holds", false, envoyRow{Holds: true}.measure},
-	{"failover", true, afterKills(failover)},
-	{"failover-errors", false, afterKills(failoverErrors)},
-	{"failover-silent", false, silentFailover},
-	{"stability", false, stability},
-	{"join", true, join},
-	{"join-denials", true, joinDenials},
-	{"neighbour-script", false, scriptFlood.measure},
-	{"neighbour-keys", false, keysFlood.measure},
-	{"neighbour-search", false, keySearch.measure},
-	{"flooded-sync-leader", false, flooded{}.measure},
-	{"flooded-async-follower", false, flooded{async: true, follower: true}.measure},
-}
-
-var bigRows = []row{
-	{"memory-table", false, memoryTable},
-	{"memory-process", false, memoryProcess},
-	{"pauses-admitted", false, pausesOfAdmissions},
-	{"restart-big", false, restartBig},
-}
 
 // env is what the rows run on.
 type env struct {
@@ -127,14 +43,16 @@ type env struct {
 	killErr             error
 	brief               bool
 	dir                 string
-	origin              string // the commit and the machine
-	began               time.Time
-	processors          processors               // at the start
-	bigKeys             int                      // live keys of the rows about many keys
-	filled              bool                     // they are there
-	tools               map[string]bool          // programs below bench that were built
-	previous            string                   // another limitd to compare with
-	compared            map[workload]*comparison // with it, so far
+	origin              string              // the commit and the machine
+	processors          processors          // at the start
+	bigKeys             int                 // live keys of the rows about many keys
+	filled              bool                // they are there
+	tools               map[string]bool     // programs below bench that were built
+	previous            string              // another limitd to compare with
+	trials              map[scenario]*trial // with it, so far
+	cell                string              // the library of redis-cell; empty: build it
+	ca, cert            *testcert.Cert      // for the nodes that have TLS
+	proxies             []*proc.Process     // of the present row
 }
 
 // scaled shortens a load, but not below what redis-benchmark can time.
@@ -144,7 +62,7 @@ func (e *env) scaled(requests int) int { return max(50_000, int(float64(requests
 const runPatience = 90 * time.Minute
 
 var (
-	errMissed     = errors.New("target missed")
+	errMissed     = errors.New("regression or missed target")
 	errUnmeasured = errors.New("not measured")
 )
 
@@ -174,17 +92,21 @@ func run(ctx context.Context) (err error) {
 	if job := os.Getenv(isolatedEnv); job != "" {
 		return runIsolated(ctx, job)
 	}
-	e := env{compared: map[workload]*comparison{}}
-	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, all, or a prefix such as sdk or previous-cpu: "+rowNames())
+	e := env{trials: map[scenario]*trial{}}
+	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, all, or a prefix such as sdk or previous-proxy: "+rowNames())
 	program := flag.String("limitd", "", "measure this `PROGRAM` instead of building ./cmd/limitd")
 	profiles := flag.String("profiles", "", "measure nothing, and write profiles of the nodes under each workload into this `DIRECTORY`")
-	file := flag.String("results", "", "write the figures to this `FILE`")
+	file := flag.String("results", "", "write the figures to this `FILE`, in place of the sections that have any of the rows")
 	keep := flag.Bool("keep", false, "keep the directory with configuration, data and logs, and print its path")
-	flag.Func("previous", "another limitd `PROGRAM`, for the rows previous-* and proxy-previous-*", func(name string) (err error) {
+	flag.Func("previous", "another limitd `PROGRAM`, for the rows previous-*", func(name string) (err error) {
 		e.previous, err = filepath.Abs(name)
 		return err
 	})
-	flag.IntVar(&e.rounds, "rounds", 5, "rounds of each load")
+	flag.Func("redis-cell", "compare with this `LIBRARY` of redis-cell instead of building one", func(name string) (err error) {
+		e.cell, err = filepath.Abs(name)
+		return err
+	})
+	flag.IntVar(&e.rounds, "rounds", 5, "rounds of each load; most comparisons divide each into five short ones")
 	flag.IntVar(&e.kills, "kills", 15, "kills of the leader")
 	flag.BoolVar(&e.brief, "brief", false, "run fewer rounds of the slow rows, and give up on a row after 5 minutes")
 	flag.IntVar(&e.keys, "keys", 1_000_000, "live keys of the rows join and join-denials")
@@ -211,6 +133,8 @@ func run(ctx context.Context) (err error) {
 		}
 	}()
 	e.dir = dir
+	e.ca = testcert.NewCA(dir, "ca")
+	e.cert = e.ca.Issue("node", time.Now().Add(2*runPatience), "127.0.0.1")
 	if *program == "" {
 		*program = filepath.Join(dir, "limitd")
 		if err := buildLimitd(ctx, *program); err != nil {
@@ -241,7 +165,6 @@ func run(ctx context.Context) (err error) {
 func (e *env) measure(ctx context.Context, chosen []row, file string) error {
 	fmt.Printf("limitd: 3 nodes, default configuration; baseline: bench/gcra.lua on redis-server without persistence\n")
 	e.origin = origin()
-	e.began = time.Now()
 	e.processors = readProcessors()
 	fmt.Println(e.origin)
 	var missed, unmeasured []string
@@ -309,49 +232,4 @@ func (e *env) stop() (err error) {
 		err = errors.Join(err, e.baseline.proc.Stop())
 	}
 	return err
-}
-
-func rowNames() string {
-	names := make([]string, len(rows))
-	for i, r := range rows {
-		names[i] = r.name
-	}
-	return strings.Join(names, ",")
-}
-
-// lacking is what the names of rows begin with that nobody gave the program for.
-func (e *env) lacking() (prefixes []string) {
-	if e.previous == "" {
-		prefixes = append(prefixes, "previous-", "proxy-previous-")
-	}
-	return prefixes
-}
-
-// choose finds the rows with those names. A name that no row has selects the rows that begin with it
-// and a hyphen. "all" leaves out those that begin like one of lacking.
-func choose(names string, lacking ...string) ([]row, error) {
-	lacks := func(r row) bool {
-		return slices.ContainsFunc(lacking, func(prefix string) bool { return strings.HasPrefix(r.name, prefix) })
-	}
-	var chosen []row
-	for name := range strings.SplitSeq(names, ",") {
-		matches := func(r row) bool { return r.name == name }
-		switch {
-		case name == "smoke":
-			matches = func(r row) bool { return r.smoke }
-		case name == "all":
-			matches = func(r row) bool { return !lacks(r) }
-		case !slices.ContainsFunc(rows, matches):
-			matches = func(r row) bool { return strings.HasPrefix(r.name, name+"-") }
-		}
-		if !slices.ContainsFunc(rows, matches) {
-			return nil, fmt.Errorf("-rows: no row %q, there are %s", name, rowNames())
-		}
-		for _, r := range rows {
-			if matches(r) {
-				chosen = append(chosen, r)
-			}
-		}
-	}
-	return chosen, nil
 }

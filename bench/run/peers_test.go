@@ -12,8 +12,8 @@ func TestARowThatIsNotMeasuredHasNotPassed(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	e := &env{}
 	for _, r := range []row{
-		{"bound", false, envoyRow{Async: true}.measure},
-		{"free", false, envoyRow{}.measure},
+		{"async", false, envoyRow{Async: true}.measure},
+		{"sync", false, envoyRow{}.measure},
 	} {
 		res, err := r.measure(t.Context(), e)
 		if err != nil {
@@ -24,13 +24,13 @@ func TestARowThatIsNotMeasuredHasNotPassed(t *testing.T) {
 		}
 		var out strings.Builder
 		res.print(&out)
-		for what, text := range map[string]string{"report": out.String(), "results": res.markdown(true)} {
+		for what, text := range map[string]string{"report": out.String(), "results": res.markdown(columns{sides: true, targets: true})} {
 			if !strings.Contains(text, "NOT MEASURED: envoy is not there: see docs/envoy.md") || strings.Contains(text, "yes") {
 				t.Errorf("%s: %s say %q", r.name, what, text)
 			}
 		}
-		if want := "≥ 1 (stretch 1.3) | **not measured** |\n"; r.name == "bound" && !strings.HasSuffix(res.markdown(true), want) {
-			t.Errorf("results say %q, not %q", res.markdown(true), want)
+		if want := "**not measured** |\n"; !strings.HasSuffix(res.markdown(columns{sides: true, targets: true}), want) {
+			t.Errorf("results say %q, not %q", res.markdown(columns{sides: true, targets: true}), want)
 		}
 		if err := e.measure(t.Context(), []row{r}, ""); !errors.Is(err, errUnmeasured) || errors.Is(err, errMissed) {
 			t.Errorf("%s: the run ends with %v", r.name, err)

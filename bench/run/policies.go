@@ -2,12 +2,15 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 
-	"limitd/proc/nodes"
-
 	"github.com/redis/go-redis/v9"
+
+	"limitd/bench/load"
+	"limitd/proc"
+	"limitd/proc/nodes"
 )
 
 // roomyLimit admits every call of a run, and keeps its record until the run ends.
@@ -39,43 +42,39 @@ func callers(command func(user, org, ip, net string) []string) func([]byte, *ran
 	return func(b []byte, rnd *rand.Rand) []byte { return append(b, encoded[rnd.IntN(len(encoded))]...) }
 }
 
-func checks() side {
-	return side{
-		prepare: setPolicies(fourRules("api")),
-		next:    callers(func(user, org, ip, _ string) []string { return []string{"RL.CHECK", "api", user, org, ip} }),
+// checks are pipelined calls on the four limits of a policy.
+type checks struct {
+	defaultNodes
+	takeAll bool // the calls name the limits themselves
+}
+
+func (checks) String() string { return "RL.CHECK of four limits, pipelined" }
+
+func (s checks) route(ctx context.Context, e *env, c *nodes.Cluster) (route, error) {
+	leader, err := c.AwaitReady(ctx)
+	if err != nil {
+		return nil, err
 	}
+	next := callers(func(user, org, ip, net string) []string {
+		if s.takeAll {
+			return []string{"RL.TAKEALL", "4", user, roomyLimit, org, roomyLimit, ip, roomyLimit, net, roomyLimit}
+		}
+		return []string{"RL.CHECK", "api", user, org, ip}
+	})
+	p := e.short(load.Plan{Addrs: []string{leader.Addr}, Conns: 50, Pipeline: 16, Next: next, Admits: func(n int64) bool { return n == 1 }})
+	return func(ctx context.Context) (sample, error) {
+		return measureLoad([]*proc.Process{leader.Proc}, c.Procs(), func() (*load.Result, error) { return drive(ctx, p, true) })
+	}, setPolicies(fourRules("api"))(ctx, leader.Client)
 }
 
 func policyCheck(ctx context.Context, e *env) (*result, error) {
-	plain := side{next: callers(func(user, org, ip, net string) []string {
-		return []string{"RL.TAKEALL", "4", user, roomyLimit, org, roomyLimit, ip, roomyLimit, net, roomyLimit}
-	})}
-	return e.pair(ctx, &result{name: "RL.CHECK of four limits", bound: 0.7, other: "RL.TAKEALL"}, checks(), plain)
-}
-
-func checkAgainstPrevious(ctx context.Context, e *env) (*result, error) {
-	res := e.previousResult("RL.CHECK, pipelined")
-	if res.missing != "" {
-		return res, nil
-	}
-	e.filled = false
-	return res, e.onNewCluster(ctx, nodes.Config{Program: e.previous}, func(other *env, _ *nodes.Node) error {
-		return e.alternateClusters(ctx, res, checks(), e, other)
+	res := &result{name: "RL.CHECK of four limits", unit: "calls/s", ratio: true, bound: 0.7, other: "RL.TAKEALL"}
+	return res, e.withClusters(ctx, []nodes.Config{{Program: e.cluster.Program}}, func(c []*nodes.Cluster) error {
+		policy, errPolicy := checks{}.route(ctx, e, c[0])
+		plain, errPlain := checks{takeAll: true}.route(ctx, e, c[0])
+		if err := errors.Join(errPolicy, errPlain); err != nil {
+			return err
+		}
+		return e.compare(ctx, res, byRate, policy, plain)
 	})
-}
-
-// alternateClusters adds to res the rates of one load on two clusters.
-func (e *env) alternateClusters(ctx context.Context, res *result, s side, ours, theirs *env) error {
-	for range e.rounds {
-		a, err := s.rate(ctx, ours)
-		if err != nil {
-			return err
-		}
-		b, err := s.rate(ctx, theirs)
-		if err != nil {
-			return err
-		}
-		res.add(a, b)
-	}
-	return nil
 }

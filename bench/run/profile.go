@@ -44,7 +44,7 @@ func (e *env) profile(ctx context.Context, dir string) error {
 		return err
 	}
 	for _, w := range profiled {
-		if err := deniedAtLeader.prepare(ctx, e); err != nil {
+		if err := deniedAtLeader.prepare(ctx, e, e.cluster); err != nil {
 			return err
 		}
 		leader, err := e.cluster.AwaitReady(ctx)

@@ -2,17 +2,23 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/bench"
+	"limitd/bench/load"
+	"limitd/internal/base/osutil"
 	"limitd/internal/testutil/launch"
+	"limitd/jepsen/lab"
 	"limitd/proc"
 	"limitd/proc/nodes"
 )
@@ -23,31 +29,54 @@ type front struct {
 	proc *proc.Process
 }
 
-// withFront runs use while the command argv, a proxy that listens on addr, runs. Its log is in dir.
-func withFront(ctx context.Context, dir, addr string, argv []string, use func(*front) error) error {
-	p, err := proc.Start("proxy", filepath.Join(dir, "proxy.log"), nil, argv[0], argv[1:]...)
+// startFront runs the command argv, a proxy that listens on addr, until killProxies.
+func (e *env) startFront(ctx context.Context, addr string, argv ...string) (*front, error) {
+	p, err := proc.Start("proxy", filepath.Join(e.dir, "proxy-"+addr+".log"), nil, argv[0], argv[1:]...)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer p.Kill() // twemproxy does not exit cleanly on SIGTERM
+	e.proxies = append(e.proxies, p)
 	// twemproxy closes a connection on HELLO, which go-redis sends first.
 	ping := func(ctx context.Context) error {
 		return exec.CommandContext(ctx, "redis-cli", "-e", "-u", "redis://"+addr, "PING").Run()
 	}
-	if err := proc.Await(ctx, argv[0]+" does not answer", nodes.Patience, ping, p); err != nil {
-		return err
-	}
-	return use(&front{addr, p})
+	return &front{addr, p}, proc.Await(ctx, argv[0]+" does not answer", nodes.Patience, ping, p)
 }
 
-// withProxy runs use while `limitd proxy`, from the same binary as the nodes, is in front of c.
-func withProxy(ctx context.Context, c *nodes.Cluster, use func(*front) error) error {
+func (e *env) killProxies() {
+	for _, p := range e.proxies {
+		p.Kill() // twemproxy does not exit cleanly on SIGTERM
+	}
+	e.proxies = nil
+}
+
+// startProxy puts `limitd proxy`, from the same binary as the nodes, in front of c.
+func (e *env) startProxy(ctx context.Context, c *nodes.Cluster) (*front, error) {
 	listen, err := proc.FreeAddrs(1)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	argv := []string{c.Program, "proxy", "--addr", addrList(c), "--listen", listen[0]}
-	return withFront(ctx, c.Dir, listen[0], argv, use)
+	if c.TLS != nil {
+		argv = append(argv, "--cacert", e.ca.CertFile)
+	}
+	return e.startFront(ctx, listen[0], argv...)
+}
+
+// frozenBetweenRounds stops the proxies of a route while the other sides run, which would otherwise pay
+// for their probes.
+func frozenBetweenRounds(proxies []*front, round route) route {
+	signal := func(sig syscall.Signal) {
+		for _, f := range proxies {
+			f.proc.Signal(sig) // if it has died, the load fails
+		}
+	}
+	return func(ctx context.Context) (sample, error) {
+		signal(syscall.SIGCONT)
+		defer signal(syscall.SIGSTOP)
+		osutil.Sleep(ctx, 100*time.Millisecond) // they find the leader again
+		return round(ctx)
+	}
 }
 
 // addrList is the value of --addr for a cluster.
@@ -66,40 +95,69 @@ const twemproxyConfig = `bench:
     - %s:1
 `
 
-// withTwemproxy runs use while twemproxy is in front of the baseline.
-func (e *env) withTwemproxy(ctx context.Context, use func(*front) error) error {
+// startTwemproxy puts twemproxy in front of the baseline.
+func (e *env) startTwemproxy(ctx context.Context) (*front, error) {
 	addrs, err := proc.FreeAddrs(2)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	statsHost, statsPort, err := net.SplitHostPort(addrs[1])
 	if err != nil {
-		return err
+		return nil, err
 	}
 	file := filepath.Join(e.dir, "twemproxy")
 	if err := os.WriteFile(file+".yml", fmt.Appendf(nil, twemproxyConfig, addrs[0], e.baseline.addr), 0o600); err != nil {
-		return err
+		return nil, err
 	}
 	argv := []string{"nutcracker", "--conf-file", file + ".yml", "--output", file + ".log", "--pid-file", file + ".pid",
 		"--stats-addr", statsHost, "--stats-port", statsPort}
-	return withFront(ctx, e.dir, addrs[0], argv, use)
+	return e.startFront(ctx, addrs[0], argv...)
 }
 
 // againstTwemproxy compares the rate with that of the script on Redis behind twemproxy.
-func (w workload) againstTwemproxy(bound, stretch float64) measurement {
-	return func(ctx context.Context, e *env) (*result, error) {
-		res := &result{name: w.String(), unit: "calls/s", ratio: true, bound: bound, stretch: stretch, other: "twemproxy"}
-		if err := installed("nutcracker", "apt-get install nutcracker"); err != nil {
-			return res.lacks(err)
-		}
-		b := e.baseline
-		if err := b.client.FlushAll(ctx).Err(); err != nil {
-			return nil, err
-		}
-		return res, e.withTwemproxy(ctx, func(f *front) error {
-			return w.compare(ctx, e, res, e.toRedis(w.plan(f.addr, b.call()...), b.proc, f.proc))
-		})
+func (w workload) againstTwemproxy(ctx context.Context, e *env) (*result, error) {
+	if err := installed("nutcracker", "apt-get install nutcracker"); err != nil {
+		return byRate.ratio(w.String(), "twemproxy").lacks(err)
 	}
+	b := e.baseline
+	f, err := e.startTwemproxy(ctx)
+	if err := errors.Join(err, b.client.FlushAll(ctx).Err()); err != nil {
+		return nil, err
+	}
+	return w.against(ctx, e, "twemproxy", e.toServers(w.plan(f.addr, b.call()...), b.proc, f.proc))
+}
+
+// proxyShare is so small a part of a core that the nodes and the load can keep the proxy busy.
+const proxyShare = 0.2
+
+// proxyCeiling measures the rate at which the proxy is the bottleneck, and scales it to a whole core.
+func proxyCeiling(ctx context.Context, e *env) (*result, error) {
+	w := workload{conns: 200, script: true, async: true, tls: true}
+	res := &result{name: "a saturated proxy: " + w.String(), unit: "calls/s per core", free: true, digits: -1}
+	return res, e.withClusters(ctx, []nodes.Config{w.config(e, e.cluster.Program)}, func(c []*nodes.Cluster) (err error) {
+		f, err := e.startProxy(ctx, c[0])
+		if err := errors.Join(err, c[0].Nodes[0].Client.ScriptLoad(ctx, bench.GCRA).Err()); err != nil {
+			return err
+		}
+		remove, err := lab.LimitCPU(f.proc.PID(), proxyShare)
+		if err != nil {
+			return fmt.Errorf("CPU quotas need root and cgroups: %w", err)
+		}
+		defer func() { err = errors.Join(err, f.proc.Kill(), remove()) }()
+		p := underQuota(w.plan(f.addr, e.baseline.call()...))
+		sides, err := e.alternate(ctx, func(ctx context.Context) (sample, error) {
+			return measureLoad([]*proc.Process{f.proc}, nil, func() (*load.Result, error) { return drive(ctx, p, true) })
+		})
+		if err != nil {
+			return err
+		}
+		for _, s := range sides[0] {
+			res.add(s.rate / proxyShare)
+		}
+		used, err := sides[0].shareUsed(proxyShare)
+		res.remark = fmt.Sprintf("the proxy had %g of a core, and used %.0f%% of that.", proxyShare, 100*used)
+		return err
+	})
 }
 
 const idleConnections = 1000
@@ -108,9 +166,14 @@ const idleConnections = 1000
 func proxyMemory(ctx context.Context, e *env) (*result, error) {
 	res := &result{name: fmt.Sprintf("the proxy with %d idle connections", idleConnections), unit: "MB", bound: 50, worst: true, digits: 1}
 	for range e.rounds {
-		if err := withProxy(ctx, e.cluster, func(f *front) error { return f.idleMemory(ctx, res) }); err != nil {
+		f, err := e.startProxy(ctx, e.cluster)
+		if err != nil {
 			return nil, err
 		}
+		if err := f.idleMemory(ctx, res); err != nil {
+			return nil, err
+		}
+		e.killProxies()
 	}
 	return res, nil
 }

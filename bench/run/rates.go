@@ -11,11 +11,10 @@ import (
 
 // rates measures one load against limitd and against the script, in turns.
 type rates struct {
+	defaultNodes
 	name     string
-	minimum  float64 // of the ratio
-	stretch  float64 // what would be better still
 	keys     int
-	ours     int // requests of one run: about as many seconds for both
+	ours     int // requests of one short round: about as many seconds for both
 	baseline int
 	args     string // after key:__rand_int__, the same for both
 	admitted bool   // all calls are; else none is, every key having been charged before
@@ -24,44 +23,40 @@ type rates struct {
 
 var (
 	admittedAtLeader = rates{
-		name: "admissions", minimum: 2.5, stretch: 3.2, keys: 100_000, ours: 1_500_000, baseline: 500_000,
+		name: "admissions", keys: 100_000, ours: 600_000, baseline: 200_000,
 		args: "1000000 1000 3600 1", admitted: true,
 	}
 	deniedAtLeader = rates{
-		name: "denials", minimum: 8, stretch: 10, keys: 1000, ours: 4_000_000, baseline: 600_000,
+		name: "denials", keys: 1000, ours: 2_000_000, baseline: 350_000,
 		args: "0 1 86400 1",
 	}
 	deniedAtFollower = rates{
-		name: "denials at a follower", minimum: 8, stretch: 10, keys: 1000, ours: 4_000_000, baseline: 600_000,
+		name: "denials at a follower", keys: 1000, ours: 2_000_000, baseline: 350_000,
 		args: "0 1 86400 1", follower: true,
 	}
 )
 
+func (r rates) String() string { return r.name + ", pipelined" }
+
 func (r rates) measure(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: r.name, unit: "calls/s", bound: r.minimum, stretch: r.stretch, ratio: true, other: "Redis"}
-	return res, r.compare(ctx, e, res)
+	ours, err := r.route(ctx, e, e.cluster)
+	if err != nil {
+		return nil, err
+	}
+	l := benchmark{e.scaled(r.baseline), r.keys, e.baseline.call(words("key:__rand_int__ " + r.args)...)}
+	res := byRate.ratio(r.name, "Redis")
+	return res, e.compare(ctx, res, byRate, ours, func(ctx context.Context) (sample, error) {
+		rate, err := r.runBaseline(ctx, e.baseline, l)
+		return sample{rate: rate}, err
+	})
 }
 
-// compare adds the rounds of both sides to a result.
-func (r rates) compare(ctx context.Context, e *env, res *result) error {
-	b := e.baseline
-	if err := r.prepare(ctx, e); err != nil {
-		return err
-	}
-	ours := benchmark{e.scaled(r.ours), r.keys, append(words("CL.THROTTLE key:__rand_int__"), words(r.args)...)}
-	theirs := benchmark{e.scaled(r.baseline), r.keys, b.call(append(words("key:__rand_int__"), words(r.args)...)...)}
-	for range e.rounds {
-		mine, err := r.run(ctx, e, ours)
-		if err != nil {
-			return err
-		}
-		base, err := r.runBaseline(ctx, b, theirs)
-		if err != nil {
-			return err
-		}
-		res.add(mine, base)
-	}
-	return nil
+func (r rates) route(ctx context.Context, e *env, c *nodes.Cluster) (route, error) {
+	l := benchmark{e.scaled(r.ours), r.keys, words("CL.THROTTLE key:__rand_int__ " + r.args)}
+	return func(ctx context.Context) (sample, error) {
+		rate, err := r.run(ctx, c, l)
+		return sample{rate: rate}, err
+	}, r.prepare(ctx, e, c)
 }
 
 // runBaseline is one load on the other side, with a look at what it did.
@@ -82,9 +77,9 @@ func (r rates) runBaseline(ctx context.Context, b *baseline, l benchmark) (float
 }
 
 // prepare empties limitd and the script and, for denials, charges every key once.
-func (r rates) prepare(ctx context.Context, e *env) error {
+func (r rates) prepare(ctx context.Context, e *env, c *nodes.Cluster) error {
 	b := e.baseline
-	leader, err := e.cluster.Leader(ctx)
+	leader, err := c.Leader(ctx)
 	if err != nil {
 		return err
 	}
@@ -108,16 +103,16 @@ func (r rates) prepare(ctx context.Context, e *env) error {
 
 // run is one load on limitd, on a cluster that is level, with a look at what it
 // did.
-func (r rates) run(ctx context.Context, e *env, l benchmark) (float64, error) {
-	leader, err := e.cluster.AwaitReady(ctx)
+func (r rates) run(ctx context.Context, c *nodes.Cluster, l benchmark) (float64, error) {
+	leader, err := c.AwaitReady(ctx)
 	if err != nil {
 		return 0, err
 	}
 	target := leader
 	if r.follower {
-		target = e.cluster.Other(leader)
+		target = c.Other(leader)
 	}
-	before, err := admittedBy(ctx, e.cluster)
+	before, err := admittedBy(ctx, c)
 	if err != nil {
 		return 0, err
 	}
@@ -125,11 +120,11 @@ func (r rates) run(ctx context.Context, e *env, l benchmark) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	after, err := admittedBy(ctx, e.cluster)
+	after, err := admittedBy(ctx, c)
 	if err != nil {
 		return 0, err
 	}
-	if now, err := e.cluster.Leader(ctx); err != nil || now != leader {
+	if now, err := c.Leader(ctx); err != nil || now != leader {
 		return 0, fmt.Errorf("%s led when the load began, but not when it ended (%v)", leader.ID, err)
 	}
 	return rate, r.check("limitd", after-before, l.requests)

@@ -22,6 +22,7 @@ type result struct {
 	stretch float64     // what would be better still; 0: nothing is said
 	digits  int         // of values that are no ratios; 0: 2, -1: none
 	other   string      // what the second of a pair is of; "": the baseline
+	control *result     // the previous binary against itself; its spread sets the bound
 	samples [][]float64 // one value, or a pair
 	notes   []string    // only for standard output
 	details []detail
@@ -91,6 +92,17 @@ func (r *result) ok() bool {
 	return r.value() <= r.bound
 }
 
+// change says whether a row differs from the previous release by more than its control does.
+func (r *result) change() string {
+	switch {
+	case !r.ok():
+		return "REGRESSION"
+	case r.less && r.value() < 1/r.bound, !r.less && r.value() > 1/r.bound:
+		return "better"
+	}
+	return "within the noise"
+}
+
 func (r *result) places() int {
 	if r.ratio && r.value() < 0.1 {
 		return 3
@@ -139,8 +151,12 @@ func (r *result) print(w io.Writer) {
 	if r.remark != "" {
 		fmt.Fprintf(w, "  %s\n", r.remark)
 	}
+	if r.control != nil {
+		fmt.Fprintf(w, "  result: %.*f, spread %s, control %s: %s\n", r.places(), r.value(), r.spread(), r.control.spread(), r.change())
+		return
+	}
 	if r.free {
-		fmt.Fprintf(w, "  result: %.*f\n", r.places(), r.value())
+		fmt.Fprintf(w, "  result: %.*f, spread %s\n", r.places(), r.value(), r.spread())
 		return
 	}
 	which, relation, verdict := "median", "at most", "ok"

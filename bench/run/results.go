@@ -1,28 +1,31 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
-	"time"
 )
 
 // topic is a section of the page. A row belongs to the first topic that has a prefix of its name.
 type topic struct{ title, prefixes, intro string }
 
 var topics = []topic{
-	{"Against Redis", "connections- async-", "Redis runs the GCRA script without persistence. Durable Redis syncs each write and waits for a\nreplica. limitd serves `CL.THROTTLE`, or the same script."},
+	{"The proxy", "proxy-script- proxy-fleet proxy-latency-", "Both sides run the GCRA script. Redis has no persistence. Durable Redis syncs each write and waits for a\nreplica. A side's CPU time includes its proxies."},
+	{"The proxy's capacity", "proxy-", ""},
+	{"Against Redis", "connections- async-", "limitd is called without its proxy, and serves `CL.THROTTLE` or the script."},
+	{"Against redis-cell", "cell-", "Both sides serve `CL.THROTTLE`. limitd is called at its leader, and Redis has no persistence."},
 	{"Pipelined calls", "admitted denied policy-", "The nodes are synchronous."},
-	{"Failures and large states", "failover stability join memory- proxy-memory pauses- restart-", ""},
+	{"Failures and large states", "failover stability join memory- pauses- restart-", ""},
 	{"SDKs", "sdk-", "The nodes are asynchronous. Each library uses a Redis without persistence."},
-	{"The proxy", "proxy-", "limitd is called through its proxy, and Redis directly or through twemproxy. The CPU time of all\nnodes, and that of the other side, includes the side's proxy."},
-	{"Shards", "shards-", "CPU quotas on one machine stand in for separate machines. The nodes are synchronous."},
+	{"Shards", "shards-scaling shards-cpu-", "CPU quotas on one machine stand in for separate machines. The nodes are synchronous."},
+	{"Splitting a shard", "shards-", ""},
 	{"Envoy", "envoy-", "Fifty callers send HTTP requests through Envoy."},
 	{"Overload and distance", "neighbour- flooded- regional-", ""},
-	{"Against the previous release", "previous-", ""},
+	{"Against the previous release", "previous-", "The control is the spread of the previous release against itself, in the same rounds."},
 }
 
 // topicOf returns an index of topics, or -1.
@@ -34,52 +37,76 @@ func topicOf(row string) int {
 
 const pageHead = `# Results
 
-%s
-The run took %.0f min, with %.1f%% of CPU steal time:
-
-    %s
-
 [README.md](README.md) describes the rows. A ratio is the median of the rounds' ratios. The spread is the
 range of the rounds, or of their middle half if there are %d or more. CPU times are per call, and
-those of the other side add up all its servers.
+those of the other side add up all its servers. Each section ends with the run that it comes from.
 `
 
-// writeResults writes what was measured as a page.
+// writeResults writes what was measured as a page. It keeps the file's sections of which no row was measured.
 func (e *env) writeResults(file string, results []*result) error {
-	page := fmt.Sprintf(pageHead, e.origin, time.Since(e.began).Minutes(), 100*readProcessors().stolen(e.processors), invocation(), manyRounds)
+	old, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	run := fmt.Sprintf("\n<details><summary>The run</summary>\n\n%s, %.1f%% of CPU steal time:\n\n    %s\n\n</details>\n",
+		e.origin, 100*readProcessors().stolen(e.processors), invocation())
+	page := fmt.Sprintf(pageHead, manyRounds)
 	for i, t := range topics {
 		own := slices.DeleteFunc(slices.Clone(results), func(r *result) bool { return topicOf(r.row) != i })
+		heading := "\n## " + t.title + "\n"
+		_, rest, found := strings.Cut(string(old), heading)
 		if len(own) > 0 {
-			page += t.section(own)
+			page += t.section(own) + run
+		} else if found {
+			body, _, _ := strings.Cut(rest, "\n## ")
+			page += heading + body
 		}
 	}
 	return os.WriteFile(file, []byte(page), 0o644)
 }
 
+// columns are the optional columns of a table. Controls take the place of targets.
+type columns struct{ sides, controls, targets bool }
+
+func (c columns) head() string {
+	names := []string{"Row", "Measures", "Result", "Spread"}
+	if c.sides {
+		names = []string{"Row", "Load", "limitd", "Other side", "Ratio", "Spread"}
+	}
+	if c.controls {
+		names = append(names, "Control", "Change")
+	} else if c.targets {
+		names = append(names, "Target", "Met")
+	}
+	return tableHead(names...)
+}
+
 // section has a table of the rows' figures, one of their details, and their remarks.
 func (t topic) section(results []*result) string {
-	sides := slices.ContainsFunc(results, func(r *result) bool { return r.ratio })
-	figures := tableHead("Row", "Measures", "Result", "Spread", "Target", "Met")
-	if sides {
-		figures = tableHead("Row", "Load", "limitd", "Other side", "Ratio", "Spread", "Target", "Met")
+	var shown columns
+	for _, r := range results {
+		shown.sides = shown.sides || r.ratio
+		shown.controls = shown.controls || r.control != nil
+		shown.targets = shown.targets || !r.free
 	}
+	figures := shown.head()
 	var details, remarks string
 	for _, r := range results {
-		figures += r.markdown(sides)
+		figures += r.markdown(shown)
 		if r.remark != "" {
 			remarks += fmt.Sprintf("`%s`: %s\n", r.row, r.remark)
 		}
 		if len(r.details) == 0 {
 			continue
 		}
-		columns := []string{"Row"}
+		names := []string{"Row"}
 		values := []string{"`" + r.row + "`"}
 		for _, d := range r.details {
-			columns = append(columns, d.Column)
+			names = append(names, d.Column)
 			values = append(values, d.Value)
 		}
 		if details == "" {
-			details = tableHead(columns...)
+			details = tableHead(names...)
 		}
 		details += tableLine(values...)
 	}
@@ -128,26 +155,31 @@ func origin() string {
 	if words := strings.Fields(string(version)); len(words) >= 3 {
 		redis = strings.Join(words[:3], " ")
 	}
-	return fmt.Sprintf("Commit %s, %d × %s, %s of memory, %s, %s.\nLoad average at the start: %s.",
+	return fmt.Sprintf("Commit %s, %d × %s, %s of memory, %s, %s, load average %s",
 		strings.TrimSpace(string(commit)), runtime.NumCPU(), model, memory, runtime.Version(), redis, loadAverage())
 }
 
-// markdown is the result as a line of a table, with or without columns for the two sides.
-func (r *result) markdown(sides bool) string {
+// markdown is the result as a line of a table.
+func (r *result) markdown(shown columns) string {
 	cells := []string{"`" + r.row + "`", r.name}
-	if sides {
+	if shown.sides {
 		cells = append(cells, r.side(0, r.unit), r.side(1, "("+r.other+")"))
-	}
-	if r.missing != "" {
-		reason := strings.NewReplacer("|", "\\|", "\n", " ").Replace(r.missing)
-		return tableLine(append(cells, "NOT MEASURED: "+reason, "", r.required(), "**not measured**")...)
 	}
 	unit := r.unit
 	if r.ratio {
 		unit = "×"
 	}
-	figure := fmt.Sprintf("**%.*f %s**", r.places(), r.value(), unit)
-	return tableLine(append(cells, figure, r.spread(), r.required(), r.met())...)
+	if r.missing != "" {
+		cells = append(cells, "NOT MEASURED: "+strings.NewReplacer("|", "\\|", "\n", " ").Replace(r.missing), "")
+	} else {
+		cells = append(cells, fmt.Sprintf("**%.*f %s**", r.places(), r.value(), unit), r.spread())
+	}
+	if r.control != nil {
+		cells = append(cells, r.control.spread(), r.change())
+	} else if shown.targets {
+		cells = append(cells, r.required(), r.met())
+	}
+	return tableLine(cells...)
 }
 
 // side is the median of one side of a ratio.
@@ -164,6 +196,8 @@ func (r *result) side(i int, label string) string {
 
 func (r *result) met() string {
 	switch {
+	case r.missing != "":
+		return "**not measured**"
 	case r.free:
 		return ""
 	case !r.ok():
@@ -177,17 +211,21 @@ func (r *result) met() string {
 // manyRounds is the number of rounds from which the extremes say little, and are left out.
 const manyRounds = 10
 
-// spread is the range of the figures, or of their middle half if there are many.
-func (r *result) spread() string {
+// edges is the range of the figures, or of their middle half if there are many.
+func (r *result) edges() (low, high float64) {
 	figures := slices.Sorted(slices.Values(r.figures()))
-	n := len(figures)
-	if n == 1 {
-		return "one run"
-	}
-	if n >= manyRounds && !r.worst {
+	if n := len(figures); n >= manyRounds && !r.worst {
 		figures = figures[n/4 : n-n/4]
 	}
-	return fmt.Sprintf("%.*f to %.*f", r.places(), figures[0], r.places(), figures[len(figures)-1])
+	return figures[0], figures[len(figures)-1]
+}
+
+func (r *result) spread() string {
+	if len(r.samples) == 1 {
+		return "one run"
+	}
+	low, high := r.edges()
+	return fmt.Sprintf("%.*f to %.*f", r.places(), low, r.places(), high)
 }
 
 // relation is that of the figure to its bound.

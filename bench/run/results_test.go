@@ -6,15 +6,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
 func TestResultsPage(t *testing.T) {
 	kept := &result{row: "async-50", name: "kept", unit: "calls/s", ratio: true, bound: 2, stretch: 2.5, other: "Redis"}
-	rounds := comparison{
-		ours:   serverRuns{rates: []float64{285102, 250000}, p50: []float64{100}, p99: []float64{200}, leaderCPU: []float64{10, 12}, totalCPU: []float64{15, 17}},
-		theirs: serverRuns{rates: []float64{100000, 100000}, p50: []float64{300}, p99: []float64{400}, leaderCPU: []float64{20}, totalCPU: []float64{30}},
-	}
-	rounds.reportRates(kept)
+	theirs := sample{rate: 100000, p50: 300, p99: 400, totalCPU: 30}
+	byRate.report(kept, series{{285102, 100, 200, 10, 15, 0}, {250000, 100, 200, 12, 17, 0}}, series{theirs, theirs})
 	missed := &result{row: "failover", name: "missed", unit: "ms", bound: 5}
 	missed.add(7)
 	missed.note("a single round")
@@ -22,19 +21,20 @@ func TestResultsPage(t *testing.T) {
 	free := &result{row: "join", name: "free", unit: "calls/s", free: true, digits: -1}
 	free.add(1234.4)
 	file := filepath.Join(t.TempDir(), "RESULTS.md")
-	if err := (&env{}).writeResults(file, []*result{kept, missed, free}); err != nil {
-		t.Fatal(err)
+	outdated := &result{row: "join", missing: "outdated"}
+	for _, run := range [][]*result{{kept, outdated}, {missed, free}} {
+		testenv.Must(t, (&env{}).writeResults(file, run))
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if strings.Contains(string(text), "a single round") {
-		t.Errorf("the page has a note:\n%s", text)
+	if strings.Contains(string(text), "a single round") || strings.Contains(string(text), "outdated") {
+		t.Errorf("the page has a note or an outdated row:\n%s", text)
 	}
 	for _, want := range []string{
 		"| `async-50` | kept | 267,551 calls/s | 100,000 (Redis) | **2.68 ×** | 2.50 to 2.85 | ≥ 2 (stretch 2.5) | stretch |\n\n| Row | CPU, leader | CPU, all nodes | CPU, other side |",
-		"| `async-50` | 11.0 µs | 16.0 µs | 30.0 µs | 0.10 / 0.20 ms | 0.30 / 0.40 ms |\n\n## Failures",
+		"| `async-50` | 11.0 µs | 16.0 µs | 30.0 µs | 0.10 / 0.20 ms | 0.30 / 0.40 ms |\n\n<details>",
 		"| `failover` | missed | **7.00 ms** | one run | ≤ 5 | **no** |",
 		"| `join` | free | **1234 calls/s** | one run |  |  |\n\n`failover`: why",
 	} {
@@ -64,7 +64,7 @@ func TestRowsAreChosenByNameOrSet(t *testing.T) {
 	if _, err := choose("smok"); err == nil {
 		t.Error("a row that does not exist is chosen")
 	}
-	if got, err := choose("previous-cpu,async-script"); err != nil || len(got) != 5 {
+	if got, err := choose("previous-proxy-cpu,denied"); err != nil || len(got) != 3 {
 		t.Errorf("a prefix, and a name that is a prefix too: %v, %v", got, err)
 	}
 	seen := map[string]bool{}

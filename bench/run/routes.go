@@ -5,7 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"limitd/bench"
 	"limitd/bench/load"
@@ -20,12 +21,14 @@ type workload struct {
 	async    bool
 	follower bool    // ask a follower, not the leader
 	script   bool    // limitd runs the baseline's script, not CL.THROTTLE
-	proxy    bool    // call through `limitd proxy`
+	proxies  int     // call through so many of `limitd proxy`
+	tls      bool    // between the proxies and the nodes
+	denials  bool    // measure the latency of further callers, who are denied
 	rate     float64 // calls per second in all; 0: as fast as they are answered
 }
 
 func (w workload) proxied() workload {
-	w.proxy = true
+	w.proxies = 1
 	return w
 }
 
@@ -51,7 +54,16 @@ func (w workload) String() string {
 	if w.pipeline > 0 {
 		return name + ", pipelined"
 	}
-	return name + ", " + callerCount(w.conns)
+	name += ", " + callerCount(w.conns)
+	switch {
+	case w.proxies > 1:
+		return fmt.Sprintf("%s, %d proxies", name, w.proxies)
+	case w.tls:
+		return name + ", TLS"
+	case w.denials:
+		return "denials beside " + name
+	}
+	return name
 }
 
 func callerCount(n int) string {
@@ -61,11 +73,16 @@ func callerCount(n int) string {
 	return fmt.Sprint(n, " callers")
 }
 
-func (w workload) config(program string) nodes.Config {
+func (w workload) config(e *env, program string) nodes.Config {
+	cfg := nodes.Config{Program: program}
 	if w.async {
-		return nodes.Config{Program: program, Args: func(*nodes.Node) []string { return asyncFlags }}
+		cfg.Args = func(*nodes.Node) []string { return asyncFlags }
 	}
-	return nodes.Config{Program: program}
+	if w.tls {
+		cfg.Settings = fmt.Sprintf("[tls]\ncert = %q\nkey = %q\n", e.cert.CertFile, e.cert.KeyFile)
+		cfg.TLS = e.ca.Trust()
+	}
+	return cfg
 }
 
 // plan sends the workload to addr. call is the words before the key.
@@ -74,77 +91,92 @@ func (w workload) plan(addr string, call ...string) load.Plan {
 	return load.Plan{Addrs: []string{addr}, Conns: w.conns, Pipeline: w.pipeline, Rate: w.rate, Next: next}
 }
 
-// route runs one short round of a workload on one side of a comparison.
-type route func(context.Context, *serverRuns) error
+// toServers is the route of a load of admissions. The first server counts as the leader.
+func (e *env) toServers(p load.Plan, servers ...*proc.Process) route {
+	return func(ctx context.Context) (sample, error) {
+		return measureLoad(servers[:1], servers, func() (*load.Result, error) { return drive(ctx, e.short(p), true) })
+	}
+}
 
-// alternate runs short rounds on two routes, after one that warms them up. They take turns at going first.
-func (e *env) alternate(ctx context.Context, ours, theirs route) (*comparison, error) {
-	if err := errors.Join(ours(ctx, &serverRuns{}), theirs(ctx, &serverRuns{})); err != nil {
+// route starts the workload's proxies, and returns the route to c.
+func (w workload) route(ctx context.Context, e *env, c *nodes.Cluster) (route, error) {
+	if err := c.Nodes[0].Client.ScriptLoad(ctx, bench.GCRA).Err(); err != nil {
 		return nil, err
 	}
-	routes := [2]route{ours, theirs}
-	var runs [2]serverRuns
-	for round := range e.rounds * shortRounds {
-		for _, i := range []int{round % 2, 1 - round%2} {
-			if err := routes[i](ctx, &runs[i]); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return &comparison{runs[0], runs[1]}, nil
-}
-
-// toRedis is the route to Redis servers, the first of which is the primary.
-func (e *env) toRedis(p load.Plan, servers ...*proc.Process) route {
-	return func(ctx context.Context, runs *serverRuns) error {
-		return runs.measure(ctx, e.short(p), servers[0], servers)
-	}
-}
-
-// withRoute runs use with the route to c, and starts a proxy if the workload has one.
-func (e *env) withRoute(ctx context.Context, w workload, c *nodes.Cluster, use func(route) error) error {
-	if !w.proxy {
-		return use(e.toCluster(w, c, nil))
-	}
-	return withProxy(ctx, c, func(f *front) error { return use(e.toCluster(w, c, f)) })
-}
-
-// toCluster is the route to a cluster. proxy may be nil.
-func (e *env) toCluster(w workload, c *nodes.Cluster, proxy *front) route {
-	return func(ctx context.Context, runs *serverRuns) error {
-		leader, err := c.AwaitReady(ctx)
+	var proxies []*front
+	for range w.proxies {
+		f, err := e.startProxy(ctx, c)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		addr := leader.Addr
-		servers := c.Procs()
-		if proxy != nil {
-			addr = proxy.addr
-			servers = append(servers, proxy.proc)
-		} else if w.follower {
-			addr = c.Other(leader).Addr
-		}
-		call := []string{"CL.THROTTLE"}
-		if w.script {
-			call = e.baseline.call()
-			if err := leader.Client.ScriptLoad(ctx, bench.GCRA).Err(); err != nil {
-				return err
-			}
-		}
-		run := func() error { return runs.measure(ctx, e.short(w.plan(addr, call...)), leader.Proc, servers) }
-		if w.async {
-			_, err = answeredEarly(ctx, leader, run)
-		} else {
-			err = run()
-		}
-		if err != nil {
-			return err
-		}
-		if now, err := c.Leader(ctx); err != nil || now != leader {
-			return errors.Join(fmt.Errorf("%s led when the load began, but not when it ended", leader.ID), err)
-		}
-		return nil
+		proxies = append(proxies, f)
 	}
+	round := func(ctx context.Context) (sample, error) { return w.round(ctx, e, c, proxies) }
+	if w.proxies > 1 {
+		return frozenBetweenRounds(proxies, round), nil
+	}
+	return round, nil
+}
+
+func (w workload) round(ctx context.Context, e *env, c *nodes.Cluster, proxies []*front) (s sample, _ error) {
+	leader, err := c.AwaitReady(ctx)
+	if err != nil {
+		return s, err
+	}
+	call := []string{"CL.THROTTLE"}
+	if w.script {
+		call = e.baseline.call()
+	}
+	p, servers := e.short(w.plan(leader.Addr, call...)), c.Procs()
+	if w.follower {
+		p.Addrs[0] = c.Other(leader).Addr
+	}
+	for i, f := range proxies {
+		p.Addrs = append(p.Addrs[:i], f.addr)
+		servers = append(servers, f.proc)
+	}
+	run := func() (err error) {
+		s, err = measureLoad([]*proc.Process{leader.Proc}, servers, func() (*load.Result, error) {
+			if w.denials {
+				return denialsBeside(ctx, p, call)
+			}
+			return drive(ctx, p, true)
+		})
+		return err
+	}
+	if w.async {
+		_, err = answeredEarly(ctx, leader, run)
+	} else {
+		err = run()
+	}
+	if err != nil {
+		return s, err
+	}
+	if now, err := c.Leader(ctx); err != nil || now != leader {
+		return s, errors.Join(fmt.Errorf("%s led when the load began, but not when it ended", leader.ID), err)
+	}
+	return s, nil
+}
+
+// denialsBeside runs a load of admissions, while two further callers make the same call on a key that is
+// used up. The result has the calls of both, and the latency of the denials.
+func denialsBeside(ctx context.Context, admissions load.Plan, call []string) (*load.Result, error) {
+	denials := admissions
+	denials.Conns = 2
+	denials.Next = command{call, words(usedUp), 1, func(int) string { return "used-up" }}.next() // by the warm-up
+	var beside errgroup.Group
+	var denied *load.Result
+	beside.Go(func() (err error) {
+		denied, err = drive(ctx, denials, false)
+		return err
+	})
+	admitted, err := drive(ctx, admissions, true)
+	if err := errors.Join(err, beside.Wait()); err != nil {
+		return nil, err
+	}
+	denied.Allowed = admitted.Allowed
+	denied.WarmupCalls += admitted.WarmupCalls
+	return denied, nil
 }
 
 var asyncFlags = []string{"--durability", "async"}
@@ -174,51 +206,4 @@ func answeredEarly(ctx context.Context, leader *nodes.Node, run func() error) (c
 		err = fmt.Errorf("%s answered no call before its commit: async_calls stayed at %d", leader.ID, after)
 	}
 	return after - before, err
-}
-
-// serverRuns are the rounds of one side: calls per second, and latency and CPU time per call in µs.
-type serverRuns struct{ rates, p50, p99, leaderCPU, totalCPU []float64 }
-
-// measure adds a round of admissions. The leader is one of the servers.
-func (s *serverRuns) measure(ctx context.Context, p load.Plan, leader *proc.Process, servers []*proc.Process) error {
-	return s.measureLoad([]*proc.Process{leader}, servers, func() (*load.Result, error) { return drive(ctx, p, true) })
-}
-
-func (s *serverRuns) measureLoad(leaders, servers []*proc.Process, run func() (*load.Result, error)) error {
-	var r *load.Result
-	var leaderCPU time.Duration
-	totalCPU, err := cpuOf(servers, func() (err error) {
-		leaderCPU, err = cpuOf(leaders, func() (err error) {
-			r, err = run()
-			return err
-		})
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	calls := float64(r.WarmupCalls + r.Allowed)
-	s.rates = append(s.rates, r.Rate())
-	s.p50 = append(s.p50, micro(r.Quantile(0.5)))
-	s.p99 = append(s.p99, micro(r.Quantile(0.99)))
-	s.leaderCPU = append(s.leaderCPU, micro(leaderCPU)/calls)
-	s.totalCPU = append(s.totalCPU, micro(totalCPU)/calls)
-	return nil
-}
-
-// comparison is the rounds of both sides.
-type comparison struct{ ours, theirs serverRuns }
-
-func (c *comparison) reportRates(res *result) { c.report(res, c.ours.rates, c.theirs.rates) }
-
-// report adds one figure of each round to res, with CPU time and latency as details.
-func (c *comparison) report(res *result, ours, theirs []float64) {
-	for i := range ours {
-		res.add(ours[i], theirs[i])
-	}
-	res.detail("CPU, leader", "%.1f µs", median(c.ours.leaderCPU))
-	res.detail("CPU, all nodes", "%.1f µs", median(c.ours.totalCPU))
-	res.detail("CPU, other side", "%.1f µs", median(c.theirs.totalCPU))
-	res.detail("p50 / p99", "%.2f / %.2f ms", median(c.ours.p50)/1000, median(c.ours.p99)/1000)
-	res.detail("p50 / p99, other side", "%.2f / %.2f ms", median(c.theirs.p50)/1000, median(c.theirs.p99)/1000)
 }

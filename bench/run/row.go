@@ -16,14 +16,14 @@ const briefPatience = 5 * time.Minute
 // briefRounds is the most rounds of a row under -brief.
 func briefRounds(name string) int {
 	switch name {
-	case "admitted", "denied", "denied-follower", "previous-admitted", "previous-denied":
-		return 5 // short and noisy
-	case "pauses-admitted", "regional-latency", "connections-1", "connections-50":
+	case "pauses-admitted", "regional-latency":
 		return 1
 	}
 	switch group, _, _ := strings.Cut(name, "-"); group {
-	case "sdk", "proxy", "flooded":
+	case "sdk", "flooded":
 		return 2
+	case "previous", "proxy":
+		return 5
 	}
 	return 3
 }
@@ -32,6 +32,7 @@ func briefRounds(name string) int {
 func (e *env) measureRow(ctx context.Context, r row) (_ *result, err error) {
 	defer func(rounds int) {
 		e.rounds = rounds
+		e.killProxies()
 		if p := recover(); p != nil {
 			debug.PrintStack()
 			err = fmt.Errorf("panic: %v", p)

@@ -16,7 +16,6 @@ import (
 // sdk is a client of limitd, and the Redis library that a user would otherwise choose.
 type sdk struct {
 	row, name, library string
-	stretch            float64
 	// command returns a program of bench/sdk. It takes the arguments
 	// limitd|redis ADDRS CALLERS WARMUP_SECONDS SECONDS, fails unless all calls are admitted,
 	// and prints its calls, seconds and CPU seconds after the warm-up.
@@ -25,10 +24,10 @@ type sdk struct {
 
 func sdkRows() (all []row) {
 	for _, s := range []sdk{
-		{"node", "Node", "rate-limiter-flexible", 1.3, nodeCallers},
-		{"python-threads", "Python threads", "limits", 1.2, pythonCallers("threads")},
-		{"python-asyncio", "Python asyncio", "limits", 1.2, pythonCallers("asyncio")},
-		{"go", "Go", "redis_rate", 1.3, goCallers},
+		{"node", "Node", "rate-limiter-flexible", nodeCallers},
+		{"python-threads", "Python threads", "limits", pythonCallers("threads")},
+		{"python-asyncio", "Python asyncio", "limits", pythonCallers("asyncio")},
+		{"go", "Go", "redis_rate", goCallers},
 	} {
 		for _, callers := range []int{1, 50} {
 			all = append(all, row{fmt.Sprintf("sdk-%s-%d", s.row, callers), false, func(ctx context.Context, e *env) (*result, error) {
@@ -75,8 +74,7 @@ func nodeCallers(ctx context.Context, e *env) ([]string, error) {
 }
 
 func (s sdk) measure(ctx context.Context, e *env, callers int) (*result, error) {
-	res := &result{name: s.name + ", " + callerCount(callers),
-		unit: "calls/s", ratio: true, bound: 0.9, stretch: s.stretch, other: s.library}
+	res := byRate.ratio(s.name+", "+callerCount(callers), s.library)
 	command, err := s.command(ctx, e)
 	if err != nil {
 		return res.lacks(err)
@@ -92,7 +90,7 @@ func (s sdk) measure(ctx context.Context, e *env, callers int) (*result, error) 
 		return all.add(ctx, slices.Concat(command, words(fmt.Sprintln(server, addrs, callers, span.Warmup.Seconds(), span.Time.Seconds()))))
 	}
 	var async, library, synchronous sdkRuns
-	configs := []nodes.Config{async50.config(e.cluster.Program)}
+	configs := []nodes.Config{async50.config(e, e.cluster.Program)}
 	err = e.withClusters(ctx, configs, func(clusters []*nodes.Cluster) error {
 		for i := range e.rounds * shortRounds {
 			leader, err := clusters[0].AwaitReady(ctx)

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
+	"time"
 
 	"limitd/bench"
 	"limitd/internal/base/shards"
@@ -23,8 +26,16 @@ type sharded struct {
 	quotas   []func() error // each removes a control group
 }
 
-// withSharded runs use with room for n shards.
-func (e *env) withSharded(ctx context.Context, n int, use func(*sharded) error) (err error) {
+// withSharded runs use with room for n shards. A timeout other than 0 replaces those of the nodes and the proxy.
+func (e *env) withSharded(ctx context.Context, n int, timeout time.Duration, use func(*sharded) error) (err error) {
+	var nodeFlags, proxyFlags []string
+	if timeout > 0 {
+		file := filepath.Join(e.dir, "shards.toml")
+		if err := os.WriteFile(file, fmt.Appendf(nil, "[limits]\nrequest_timeout = %q\n", timeout), 0o600); err != nil {
+			return err
+		}
+		nodeFlags, proxyFlags = []string{"--config", file}, []string{"--timeout", (2 * timeout).String()}
+	}
 	s := &sharded{slots: []shards.Range{shards.All}}
 	defer func() {
 		for _, c := range s.clusters {
@@ -40,7 +51,7 @@ func (e *env) withSharded(ctx context.Context, n int, use func(*sharded) error) 
 			return err
 		}
 		s.clusters = append(s.clusters, c)
-		if err := launchEmpty(c); err != nil {
+		if err := launchEmpty(c, nodeFlags); err != nil {
 			return err
 		}
 	}
@@ -53,20 +64,22 @@ func (e *env) withSharded(ctx context.Context, n int, use func(*sharded) error) 
 	}
 	first := s.clusters[0]
 	argv := []string{first.Program, "proxy", "--cluster", "--addr", addrList(first), "--listen", s.ports[0]}
-	return withFront(ctx, first.Dir, s.ports[0], argv, func(f *front) error {
-		s.proxy = f
-		return use(s)
-	})
+	s.proxy, err = e.startFront(ctx, s.ports[0], append(argv, proxyFlags...)...)
+	if err != nil {
+		return err
+	}
+	defer s.proxy.proc.Kill()
+	return use(s)
 }
 
-func launchEmpty(c *nodes.Cluster) error {
+func launchEmpty(c *nodes.Cluster, flags []string) error {
 	var peers []string
 	for _, n := range c.Nodes {
 		peers = append(peers, n.Peer)
 	}
 	for _, n := range c.Nodes {
-		err := n.Serve(c.Program, "--node", n.ID, "--data-dir", n.Data, "--listen", n.Addr, "--peer-listen", n.Peer, "--discover", strings.Join(peers, ","))
-		if err != nil {
+		own := []string{"--node", n.ID, "--data-dir", n.Data, "--listen", n.Addr, "--peer-listen", n.Peer, "--discover", strings.Join(peers, ",")}
+		if err := n.Serve(c.Program, append(own, flags...)...); err != nil {
 			return err
 		}
 	}

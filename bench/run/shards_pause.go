@@ -38,7 +38,7 @@ var (
 func (s *splits) pause(key int, bound, stretch float64) measurement {
 	return func(ctx context.Context, e *env) (*result, error) {
 		for len(s.rounds) < min(e.rounds, s.maxRounds) {
-			if err := e.withSharded(ctx, 2, func(c *sharded) error { return s.addRound(ctx, c) }); err != nil {
+			if err := e.withSharded(ctx, 2, 0, func(c *sharded) error { return s.addRound(ctx, c) }); err != nil {
 				return nil, err
 			}
 		}

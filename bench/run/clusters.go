@@ -9,52 +9,11 @@ import (
 	"limitd/proc/nodes"
 )
 
-// againstPrevious compares a load with the same load on the binary that -previous names.
-func againstPrevious(r rates) func(context.Context, *env) (*result, error) {
-	return func(ctx context.Context, e *env) (*result, error) {
-		res := e.previousResult(r.name + ", pipelined")
-		if res.missing != "" {
-			return res, nil
-		}
-		return r.beside(ctx, e, res, nodes.Config{Program: e.previous})
-	}
-}
-
-func (e *env) previousResult(name string) *result {
-	res := &result{name: name, unit: "calls/s", ratio: true, bound: 0.95, other: "previous"}
-	if e.previous == "" {
-		res.missing = "name another limitd binary with -previous"
-	}
-	return res
-}
-
-// beside alternates a load between the cluster of all rows and a second one.
-func (r rates) beside(ctx context.Context, e *env, res *result, cfg nodes.Config) (*result, error) {
-	return res, e.onNewCluster(ctx, cfg, func(other *env, _ *nodes.Node) error {
-		other.baseline = e.baseline
-		if err := errors.Join(r.prepare(ctx, e), r.prepare(ctx, other)); err != nil {
-			return err
-		}
-		l := benchmark{e.scaled(r.ours), r.keys, append(words("CL.THROTTLE key:__rand_int__"), words(r.args)...)}
-		for range e.rounds {
-			mine, err := r.run(ctx, e, l)
-			if err != nil {
-				return err
-			}
-			theirs, err := r.run(ctx, other, l)
-			if err != nil {
-				return err
-			}
-			res.add(mine, theirs)
-		}
-		return nil
-	})
-}
-
-// withClusters runs measure on new clusters, one for each configuration.
+// withClusters runs measure on new clusters, one for each configuration. It then ends them and their proxies.
 func (e *env) withClusters(ctx context.Context, configs []nodes.Config, measure func([]*nodes.Cluster) error) (err error) {
 	var clusters []*nodes.Cluster
 	defer func() {
+		e.killProxies()
 		for _, c := range clusters {
 			err = errors.Join(err, discard(c))
 		}
