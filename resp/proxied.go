@@ -28,9 +28,9 @@ type proxied struct {
 	taken   int          // bytes of the commands that have been run
 	outcome link.Outcome // of running them
 
-	inGroup    bool // its goroutine has other parts to run, so it must not block
-	wouldBlock bool // so nothing has been run
-	staged     bool // its calls are in the link's limiter.Group
+	inGroup        bool // its goroutine has other parts to run, so it must not block
+	needsGoroutine bool // its first command could block, so nothing has been run
+	staged         bool // its calls are in the link's limiter.Group
 
 	login     []byte // see link.Reply
 	loginUser *User  // whom login names
@@ -155,7 +155,7 @@ func (c *client) runCommands(b []byte) (n int, _ link.Outcome) {
 			return 0, link.WouldWait
 		}
 		if alone && c.proxied.inGroup {
-			c.proxied.wouldBlock = true
+			c.proxied.needsGoroutine = true
 			break
 		}
 		n += taken

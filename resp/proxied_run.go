@@ -128,7 +128,7 @@ func (r *partsRun) begin(c *client, l *proxyLink, part *link.Part) bool {
 	inGroup := len(r.parts) > 1
 	c.gatherRequest(&part.Request, inGroup)
 	if !inGroup || len(c.s.chunk.Calls) == 0 {
-		return !c.proxied.wouldBlock
+		return !c.proxied.needsGoroutine
 	}
 	c.addressCalls()
 	c.proxied.staged = c.srv.svc.Stage(&r.group, c.user(), &c.s.chunk)
@@ -138,7 +138,7 @@ func (r *partsRun) begin(c *client, l *proxyLink, part *link.Part) bool {
 // finish waits for the reply of part i, and releases its client.
 func (r *partsRun) finish(c *client, i int) {
 	switch {
-	case c.proxied.wouldBlock:
+	case c.proxied.needsGoroutine:
 		c.runRequest(&r.parts[i].Request)
 	case c.proxied.running:
 		c.finishRequest()

@@ -25,6 +25,7 @@ var (
 	crowdWithTLS    = workload{conns: 500, script: true, tls: true}
 	fleet           = workload{conns: 50, script: true, proxies: 25}
 	scriptDenials   = workload{conns: 4, script: true, denials: true}
+	groupedDenials  = workload{conns: 12, denials: true} // just enough to form groups
 	throttleDenials = workload{conns: 4, denials: true}
 )
 

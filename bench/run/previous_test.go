@@ -30,7 +30,7 @@ func TestOnlyAChangeBeyondTheControlIsARegression(t *testing.T) {
 		{byRate, []float64{0.92}, 1, "within the noise"},
 		{byRate, []float64{0.88, 0.88}, 1, "REGRESSION"},
 		{byRate, []float64{0.88, 1}, 1, "within the noise"},
-		{byRate, []float64{1}, 1.2, "within the noise"},
+		{byRate, []float64{1}, 1.2, "too noisy to tell"},
 		{byRate, []float64{1.2}, 1, "better"},
 		{byCPU, []float64{1.08}, 1, "within the noise"},
 		{byCPU, []float64{1.15, 1.15}, 1, "REGRESSION"},

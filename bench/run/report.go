@@ -92,6 +92,9 @@ func (r *result) ok() bool {
 	return r.value() <= r.bound
 }
 
+// mostNoise is the largest loss that "within the noise" may hide.
+const mostNoise = 0.2
+
 // change says whether a row differs from the previous release by more than its control does.
 func (r *result) change() string {
 	switch {
@@ -99,6 +102,8 @@ func (r *result) change() string {
 		return "REGRESSION"
 	case r.less && r.value() < 1/r.bound, !r.less && r.value() > 1/r.bound:
 		return "better"
+	case min(r.bound, 1/r.bound) < 1-mostNoise:
+		return "too noisy to tell"
 	}
 	return "within the noise"
 }

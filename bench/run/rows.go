@@ -40,6 +40,7 @@ var serverRows = []row{
 	{"previous-proxy-tls", false, againstPrevious(crowdWithTLS.proxied(), byRate)},
 	{"previous-proxy-denials-script", false, againstPrevious(scriptDenials.proxied(), byP99)},
 	{"previous-proxy-denials-throttle", false, againstPrevious(throttleDenials.proxied(), byP99)},
+	{"previous-proxy-denials-grouped", false, againstPrevious(groupedDenials.proxied(), byP99)},
 	{"previous-proxy-fleet", false, againstPrevious(fleet, byRate)},
 	{"regional-latency", false, regionalLatency},
 	{"connections-1-durable", false, sync1.againstTrio},

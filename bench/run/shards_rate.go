@@ -48,7 +48,13 @@ func shardScaling(ctx context.Context, e *env) (*result, error) {
 			usedByOne, errOne := sides[1].shareUsed(nodeShare)
 			res.remark = fmt.Sprintf("each node has %g of a core. The four leaders used %.0f%% of that, and the single one %.0f%%.",
 				nodeShare, 100*usedByFour, 100*usedByOne)
-			return errors.Join(errFour, errOne)
+			if err := errors.Join(errFour, errOne); err != nil {
+				return err
+			}
+			if usedByFour > usedByOne+0.04 {
+				return errors.New("the single shard was less busy, which would inflate the ratio: " + res.remark)
+			}
+			return nil
 		})
 	})
 }

@@ -17,7 +17,8 @@ import (
 // only thread, which must not hold up its other calls.
 func TestHandshakesLeaveTimeForCalls(t *testing.T) {
 	c := startSecureCluster(t, framework.Binary)
-	addr, _ := startProxy(t, c.Nodes, "--cacert", c.ca.CertFile, "--timeout", "15s") // docs/sizing.md advises it for so many
+	timeout := 2500*time.Millisecond + time.Duration(*waiters)*time.Second/200 // as docs/sizing.md advises
+	addr, _ := startProxy(t, c.Nodes, "--cacert", c.ca.CertFile, "--timeout", timeout.String())
 	connect := func(id int) *client {
 		cl := &client{id: id}
 		t.Cleanup(cl.close)

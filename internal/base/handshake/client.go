@@ -10,7 +10,7 @@ import (
 var clientPlace = make(chan struct{}, 1)
 
 // Client is tls.Client with a handshake that takes turns with the others of this function. However many
-// there are, the process's other goroutines wait for only one. No turn covers a wait for the server.
+// there are, only one is in Go's run queue. No turn covers a wait for the server.
 func Client(nc net.Conn, config *tls.Config) (*tls.Conn, error) {
 	turns := &clientConn{Conn: nc}
 	conn := tls.Client(turns, config)

@@ -29,7 +29,8 @@ func Await(c Client, calls []call.Call) {
 	if !mayWrite(calls) {
 		return
 	}
-	// As in deliver, the next copy must find the answers of the first calls. None follows Busy.
+	// If only the first calls were decided, the next copy is a resend, and gets their stored answers. But if
+	// the others were refused as Busy, all answers are final, and the client sends no further copy.
 	n = answered(calls)
 	c.Attempt.Decided = n == len(calls)
 	c.Attempt.Again = anyInDoubt(calls[n:]) || (n > 0 && n < len(calls) && calls[n].Status != call.Busy)
