@@ -17,8 +17,7 @@ import (
 // only thread, which must not hold up its other calls.
 func TestHandshakesLeaveTimeForCalls(t *testing.T) {
 	c := startSecureCluster(t, framework.Binary)
-	timeout := 2500*time.Millisecond + time.Duration(*waiters)*time.Second/200 // as docs/sizing.md advises
-	addr, _ := startProxy(t, c.Nodes, "--cacert", c.ca.CertFile, "--timeout", timeout.String())
+	addr, _ := startProxy(t, c.Nodes, "--cacert", c.ca.CertFile)
 	connect := func(id int) *client {
 		cl := &client{id: id}
 		t.Cleanup(cl.close)

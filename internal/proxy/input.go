@@ -3,11 +3,13 @@ package proxy
 import (
 	"hash/maphash"
 	"slices"
+	"time"
 
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/base/socket"
 	"limitd/internal/proxy/link"
+	"limitd/internal/syntax"
 	"limitd/internal/wire"
 )
 
@@ -150,6 +152,20 @@ func (in *input) batch() []byte {
 		n += size
 	}
 	return in.buf[:n]
+}
+
+// waitOption returns the duration in the first command's option WAIT, or 0 if it has none.
+func (in *input) waitOption() time.Duration {
+	_, args, _, _, _ := redcon.ReadNextCommand(in.buf[:in.sizes[0]], nil) // it has been parsed before
+	for i := len(args) - 2; i > 0; i-- {
+		if !wire.Is(args[i], "wait") {
+			continue
+		}
+		if d, err := syntax.Duration("WAIT", args[i+1], syntax.MaxWait); err == nil {
+			return time.Duration(d)
+		}
+	}
+	return 0
 }
 
 // count returns how many commands the first n bytes are, or false if they end inside one.

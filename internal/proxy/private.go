@@ -47,14 +47,22 @@ func (c *private) reuse(n *node) bool {
 }
 
 // sendWaiting sends a batch that may wait, and reads s.reply.
+//
+// After a failover, all waiting calls need new connections, which can take longer than the timeout. So a call
+// first spends what is left of its own WAIT on that.
 func (s *session) sendWaiting(d *delivery, n *node, part *link.Part, deadline time.Time) error {
+	began := time.Now()
 	up, err := borrow(n.private, deadline)
+	spent := min(time.Since(began), max(0, s.in.waitOption()-d.waited))
+	d.waited += spent
+	d.deadline = d.deadline.Add(spent)
+	deadline = deadline.Add(spent)
 	if err != nil {
 		return err
 	}
 	s.own.discard()
 	s.own = private{upstream: up, node: n}
-	part.Mode = link.MayWait
+	part.Mode, part.Waited = link.MayWait, d.waited
 	err = s.exchange(d, runAlone(part, deadline), deadline)
 	s.own.giveBack()
 	return err

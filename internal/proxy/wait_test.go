@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/testutil/testenv"
 	"limitd/resp"
 )
 
@@ -121,4 +122,25 @@ func TestWaitEndsWithItsClient(t *testing.T) {
 	c.send("PING")
 	c.Conn.(*net.TCPConn).CloseWrite()
 	c.expect("* :0", "+PONG", "EOF")
+}
+
+func TestCallSpendsItsWaitOnGettingAConnection(t *testing.T) {
+	t.Parallel()
+	const timeout = 3 * time.Second
+	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout, cfg.MaxClients, cfg.silence = timeout, 2, patience })
+	taken := map[*upstream]*node{}
+	for _, p := range r.proxy.nodes.view().led {
+		for range r.proxy.cfg.MaxClients {
+			up, err := p.private.Get(r.deadline())
+			testenv.Must(t, err)
+			taken[up] = p.node
+		}
+	}
+	patient, hasty := r.dial(r.addr), r.dial(r.addr)
+	patient.send("RL.TAKE a 1/1d WAIT 50s")
+	hasty.do("RL.TAKE wait 1/1d WAIT 1s", "-CLUSTERDOWN")
+	for up, n := range taken {
+		n.private.Put(up)
+	}
+	patient.expect("* :1")
 }

@@ -6,11 +6,12 @@ import (
 	"runtime"
 )
 
-// clientPlace lets one client handshake compute at a time. It belongs to no synctest bubble either.
-var clientPlace = make(chan struct{}, 1)
+// clientPlaces are the turns. With fewer, a process that is busy with other work would leave its handshakes
+// too little time. They belong to no synctest bubble either.
+var clientPlaces = make(chan struct{}, 8)
 
 // Client is tls.Client with a handshake that takes turns with the others of this function. However many
-// there are, only one is in Go's run queue. No turn covers a wait for the server.
+// there are, only a few are in Go's run queue. No turn covers a wait for the server.
 func Client(nc net.Conn, config *tls.Config) (*tls.Conn, error) {
 	turns := &clientConn{Conn: nc}
 	conn := tls.Client(turns, config)
@@ -22,11 +23,11 @@ func Client(nc net.Conn, config *tls.Config) (*tls.Conn, error) {
 }
 
 func beginTurn() {
-	clientPlace <- struct{}{}
+	clientPlaces <- struct{}{}
 	runtime.Gosched() // Go would otherwise run each holder right after the previous one
 }
 
-func endTurn() { <-clientPlace }
+func endTurn() { <-clientPlaces }
 
 // clientConn gives up its turn while it reads. A handshake's writes fit into the socket's buffer.
 type clientConn struct {

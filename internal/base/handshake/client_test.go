@@ -17,6 +17,10 @@ func TestSilentServerHoldsUpNoOtherClient(t *testing.T) {
 	testenv.Must(t, err)
 	trust := ca.Trust()
 	trust.ServerName = "node"
+	for range cap(clientPlaces) - 1 {
+		beginTurn()
+		defer endTurn()
+	}
 	results := make(chan error, 2)
 	connect := func() net.Conn {
 		client, server := net.Pipe()
@@ -36,7 +40,7 @@ func TestSilentServerHoldsUpNoOtherClient(t *testing.T) {
 	testenv.Must(t, tls.Server(connect(), config).Handshake())
 	testenv.Must(t, <-results)
 	silent.Close()
-	if err := <-results; err == nil || len(clientPlace) > 0 {
-		t.Errorf("the failed handshake returned %v, and %d turns are kept", err, len(clientPlace))
+	if err := <-results; err == nil || len(clientPlaces) == cap(clientPlaces) {
+		t.Errorf("the failed handshake returned %v, and %d turns are kept", err, len(clientPlaces))
 	}
 }
