@@ -167,7 +167,13 @@ func TestGroupThatLosesItsLeaderIsSentAgain(t *testing.T) {
 }
 
 func TestPartlyDecidedMemberCountsOnce(t *testing.T) {
-	oneCallARound := func(cfg *limiter.Config) { cfg.RoundTime = 1 }
+	oneCallARound := func(cfg *limiter.Config) {
+		cfg.RoundTime = time.Millisecond
+		cfg.DiskLow = func() bool {
+			time.Sleep(time.Millisecond)
+			return false
+		}
+	}
 	r := groupRigOn(t, testnode.New(t, oneCallARound), "sync")
 	part := groupMember(1, "INCR a", "INCR a")
 	r.LastEntry.Store(true)

@@ -42,6 +42,7 @@ var (
 	errRenumber  = errors.New("the call is still denied")
 	errTaken     = errors.New("invalid reply: the node has not run whole commands")
 	errWouldWait = errors.New("the batch needs a private connection")
+	errHungUp    = errors.New("the client has hung up while its call waited for a connection")
 	errMoved     = errors.New("the proxy has moved to another cluster since it sent the command")
 )
 
@@ -133,7 +134,7 @@ func (s *session) deliver() error {
 
 // isFinal reports whether it is of no use to try another node.
 func isFinal(err error) bool {
-	if errors.Is(err, errBuffers) || err == errMoved {
+	if errors.Is(err, errBuffers) || errors.Is(err, errHungUp) || err == errMoved {
 		return true
 	}
 	return hasCode(err, "ERR Protocol error:") || hasCode(err, "WRONGPASS") || hasCode(err, link.Killed)
@@ -150,7 +151,7 @@ func (s *session) settleAt(n *node) {
 // would only save a hop, and it may not have the password that the last node has accepted.
 func (s *session) canStayHome(v *view, tried peer, err error) bool {
 	home := s.home.Load()
-	return notRun(err) && tried.node != home && indexOf(v.candidates(), home) >= 0
+	return notRun(err) && !errors.Is(err, errHungUp) && tried.node != home && indexOf(v.candidates(), home) >= 0
 }
 
 // notRun reports whether an attempt has failed before a node could run the batch.

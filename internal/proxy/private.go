@@ -2,10 +2,12 @@ package proxy
 
 import (
 	"errors"
+	"io"
 	"os"
 	"slices"
 	"time"
 
+	"limitd/internal/base/socket"
 	"limitd/internal/proxy/link"
 	"limitd/internal/proxy/pool"
 )
@@ -53,10 +55,19 @@ func (c *private) reuse(n *node) bool {
 func (s *session) sendWaiting(d *delivery, n *node, part *link.Part, deadline time.Time) error {
 	began := time.Now()
 	up, err := borrow(n.private, deadline)
-	spent := min(time.Since(began), max(0, s.in.waitOption()-d.waited))
-	d.waited += spent
-	d.deadline = d.deadline.Add(spent)
-	deadline = deadline.Add(spent)
+	queued := time.Since(began)
+	if queued > pool.CheckAfter && socket.CheckOpen(s.conn) == io.EOF {
+		if err == nil {
+			n.private.Put(up)
+		}
+		return unsent{errHungUp}
+	}
+	if part.Flags&link.Last == 0 && !s.p.stopping.Load() {
+		spent := min(queued, max(0, s.in.waitOption()-d.waited))
+		d.waited += spent
+		d.deadline = d.deadline.Add(spent)
+		deadline = deadline.Add(spent)
+	}
 	if err != nil {
 		return err
 	}

@@ -127,7 +127,7 @@ func TestWaitEndsWithItsClient(t *testing.T) {
 func TestCallSpendsItsWaitOnGettingAConnection(t *testing.T) {
 	t.Parallel()
 	const timeout = 3 * time.Second
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout, cfg.MaxClients, cfg.silence = timeout, 2, patience })
+	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout, cfg.MaxClients, cfg.silence = timeout, 3, patience })
 	taken := map[*upstream]*node{}
 	for _, p := range r.proxy.nodes.view().led {
 		for range r.proxy.cfg.MaxClients {
@@ -136,11 +136,19 @@ func TestCallSpendsItsWaitOnGettingAConnection(t *testing.T) {
 			taken[up] = p.node
 		}
 	}
-	patient, hasty := r.dial(r.addr), r.dial(r.addr)
+	copies := r.loseWaiting(arrives)
+	patient, hasty, leaver := r.dial(r.addr), r.dial(r.addr), r.dial(r.addr)
+	leaver.send("RL.TAKE left 1/1d WAIT 50s")
+	leaver.Conn.(*net.TCPConn).CloseWrite()
 	patient.send("RL.TAKE a 1/1d WAIT 50s")
-	hasty.do("RL.TAKE wait 1/1d WAIT 1s", "-CLUSTERDOWN")
+	hasty.do("RL.TAKE b 1/1d WAIT 1s", "-CLUSTERDOWN")
 	for up, n := range taken {
 		n.private.Put(up)
 	}
 	patient.expect("* :1")
+	leaver.expect("-CLUSTERDOWN")
+	patient.do("EXISTS left", ":0")
+	if sent := <-copies; sent.Waited < time.Second {
+		t.Errorf("the node was told to subtract %v from WAIT", sent.Waited)
+	}
 }

@@ -6,8 +6,8 @@ import (
 	"runtime"
 )
 
-// clientPlaces are the turns. With fewer, a process that is busy with other work would leave its handshakes
-// too little time. They belong to no synctest bubble either.
+// clientPlaces bounds the client handshakes that compute at once. With only one, a busy process would
+// leave them too little time. Like places, it belongs to no synctest bubble.
 var clientPlaces = make(chan struct{}, 8)
 
 // Client is tls.Client with a handshake that takes turns with the others of this function. However many

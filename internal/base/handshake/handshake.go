@@ -10,11 +10,11 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
-	"io"
 	"net"
 	"runtime"
 	"sync/atomic"
-	"syscall"
+
+	"limitd/internal/base/socket"
 )
 
 // places belongs to no synctest bubble. Waiting for it stops a bubble's clock, which no holder needs.
@@ -66,35 +66,13 @@ func (c *Conn) acquire() error {
 	if c.done.Load() {
 		return net.ErrClosed
 	}
-	return checkOpen(c.Conn)
+	return socket.CheckOpen(c.Conn)
 }
 
 func (c *Conn) release() {
 	if c.holding.Swap(false) {
 		<-c.places
 	}
-}
-
-// checkOpen returns an error if either side has closed the socket, or its read deadline has passed.
-func checkOpen(nc net.Conn) error {
-	sock, ok := nc.(syscall.Conn)
-	if !ok {
-		return nil
-	}
-	raw, err := sock.SyscallConn()
-	if err != nil {
-		return nil // there is no socket to ask
-	}
-	hungUp := false
-	err = raw.Read(func(fd uintptr) bool {
-		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK)
-		hungUp = n == 0 || err == syscall.ECONNRESET
-		return true
-	})
-	if hungUp {
-		return io.EOF
-	}
-	return err
 }
 
 // Write implements net.Conn.

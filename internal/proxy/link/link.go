@@ -48,7 +48,7 @@ type Request struct {
 	Slot     [16]byte
 	Number   uint64 // 0 for a cluster that cannot number batches yet
 	Flags    Flags
-	Waited   time.Duration // for which earlier copies have waited for admission; in whole ms
+	Waited   time.Duration // for admission in earlier copies, or for a connection; in whole ms
 	Commands []byte        // whole commands, in RESP
 	Left     time.Duration // for which the proxy waits for the reply; 0: not said, as in version 1
 }

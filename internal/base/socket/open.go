@@ -1,0 +1,30 @@
+package socket
+
+import (
+	"io"
+	"net"
+	"syscall"
+)
+
+// CheckOpen returns an error if either side has closed the socket, or its read deadline has passed.
+// The error is io.EOF if the other side has hung up, and nothing is left to read.
+func CheckOpen(nc net.Conn) error {
+	sock, ok := nc.(syscall.Conn)
+	if !ok {
+		return nil
+	}
+	raw, err := sock.SyscallConn()
+	if err != nil {
+		return nil // there is no socket to ask
+	}
+	hungUp := false
+	err = raw.Read(func(fd uintptr) bool {
+		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK)
+		hungUp = n == 0 || err == syscall.ECONNRESET
+		return true
+	})
+	if hungUp {
+		return io.EOF
+	}
+	return err
+}
