@@ -42,7 +42,7 @@ var (
 	errRenumber  = errors.New("the call is still denied")
 	errTaken     = errors.New("invalid reply: the node has not run whole commands")
 	errWouldWait = errors.New("the batch needs a private connection")
-	errHungUp    = errors.New("the client has hung up while its call waited for a connection")
+	errHungUp    = errors.New("TRYAGAIN the client hung up while its call waited for a connection")
 	errMoved     = errors.New("the proxy has moved to another cluster since it sent the command")
 )
 

@@ -146,7 +146,7 @@ func TestCallSpendsItsWaitOnGettingAConnection(t *testing.T) {
 		n.private.Put(up)
 	}
 	patient.expect("* :1")
-	leaver.expect("-CLUSTERDOWN")
+	leaver.expect("-TRYAGAIN")
 	patient.do("EXISTS left", ":0")
 	if sent := <-copies; sent.Waited < time.Second {
 		t.Errorf("the node was told to subtract %v from WAIT", sent.Waited)
