@@ -50,7 +50,7 @@ func TestOutageIsNoticedAndEnds(t *testing.T) {
 		c := startSickCluster(t)
 		c.setSyncs(time.Hour, c.nodes...)
 		go tryPut(c.old, "k")
-		c.wantOutage(1500*time.Millisecond, c.nodes...)
+		c.wantOutage(1200*time.Millisecond, c.nodes...)
 		c.setSyncs(0, c.nodes...)
 		c.wantLed(5*time.Second, c.nodes...)
 	})
@@ -60,7 +60,7 @@ func TestOutageIsNoticedAndEnds(t *testing.T) {
 		go tryPut(c.old, "k")
 		time.Sleep(100 * time.Millisecond)
 		c.setSyncs(time.Hour, c.nodes...)
-		c.wantOutage(1500*time.Millisecond, c.nodes...)
+		c.wantOutage(1200*time.Millisecond, c.nodes...)
 	})
 	runVirtual(t, "one follower cannot dial", func(t *testing.T) {
 		c := startSickCluster(t)

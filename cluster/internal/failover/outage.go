@@ -45,8 +45,18 @@ func (o *outage) check() {
 	if o.hasLeader() {
 		o.began.Store(nil)
 	} else if o.began.Load() == nil {
-		o.began.Store(new(o.Awake.Ran()))
+		o.began.Store(new(o.Awake.Ran() - int64(o.noticedLate(quiet))))
 	}
+}
+
+// noticedLate estimates how long ago a new outage began. A leader whose disk hangs stops its requests
+// when it gives up, and a follower needs up to half a heartbeat timeout to miss them and ask.
+func (o *outage) noticedLate(quiet time.Duration) time.Duration {
+	leader, _ := o.peers.RemoteLeader()
+	if p, ok := o.peers.PolledMember(leader); ok && !p.Status.Leads {
+		return min(quiet, o.Cfg.Heartbeat/2)
+	}
+	return 0
 }
 
 func (o *outage) hasLeader() bool {
