@@ -17,14 +17,7 @@ import (
 
 // The proxies' clients see only a pause in an upgrade, and when the leader dies, hangs or steps down.
 func TestFleet(t *testing.T) {
-	old := framework.Binary
-	if *from != "" {
-		old = filepath.Join(t.TempDir(), "limitd")
-		if err := framework.BuildCommit(*from, old+"-src", old); err != nil {
-			t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
-		}
-	}
-	c := startSecureCluster(t, old)
+	c := startSecureCluster(t, lastRelease(t))
 	addrs := make([]string, *proxies)
 	for i := range addrs {
 		addrs[i], _ = startProxy(t, c.Nodes, "--cacert", c.ca.CertFile)
@@ -38,7 +31,24 @@ func TestFleet(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	load, stop := startLoad(t, all, *rate)
+	c.failOneAtATime(t, all, *rate)
+}
+
+// lastRelease returns the binary that -from names.
+func lastRelease(t *testing.T) string {
+	old := framework.Binary
+	if *from != "" {
+		old = filepath.Join(t.TempDir(), "limitd")
+		if err := framework.BuildCommit(*from, old+"-src", old); err != nil {
+			t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
+		}
+	}
+	return old
+}
+
+// failOneAtATime checks that the clients see only a pause in each fault of a single node.
+func (c secureCluster) failOneAtATime(t *testing.T, all []*client, perSecond int) {
+	load, stop := startLoad(t, all, perSecond)
 	defer stop()
 	phase := func(name string, fault func()) {
 		fault()
@@ -159,8 +169,8 @@ func TestConnectionPerRequest(t *testing.T) {
 	opened := serve(*requests) - before
 	took := time.Since(began)
 	t.Logf("%d requests in %v opened %d connections", *requests, took, opened)
-	// The proxy redials each address once in 10 s.
-	if most := int64(len(c.Nodes)) * int64(1+took/(10*time.Second)); opened > most {
+	// The proxy redials each address at most once in 24 s.
+	if most := int64(len(c.Nodes)) * int64(1+took/(24*time.Second)); opened > most {
 		t.Errorf("want %d connections at most", most)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,6 +87,11 @@ type client struct {
 	count int
 	conn  net.Conn
 	in    *bufio.Reader
+	reply string // the last one
+
+	expectsOutage bool      // so a call may be refused
+	lastRefused   time.Time // when one was
+	inDoubt       int       // calls since the last count
 }
 
 func (c *client) user() string { return fmt.Sprint("app", c.id%users) }
@@ -110,11 +117,29 @@ func (c *client) close() {
 // call increments the client's key, and checks that each call so far has counted once.
 func (c *client) call() error {
 	c.count++
-	return c.expect(fmt.Sprint(":", c.count), "INCR", fmt.Sprint(c.user(), ":", c.id))
+	err := c.expect(fmt.Sprint(":", c.count), "INCR", fmt.Sprint(c.user(), ":", c.id))
+	code, _, _ := strings.Cut(c.reply, " ")
+	if c.expectsOutage && slices.Contains([]string{"-CLUSTERDOWN", "-TRYAGAIN", "-LOADING", "-INDOUBT"}, code) {
+		c.count--
+		c.lastRefused = time.Now()
+		if code == "-INDOUBT" {
+			c.inDoubt++
+		}
+		return nil
+	}
+	for more := 1; more <= c.inDoubt && err != nil; more++ {
+		if c.reply == fmt.Sprint(":", c.count+more, "\r\n") {
+			c.count += more
+			err = nil
+		}
+	}
+	c.inDoubt = 0
+	return err
 }
 
 // expect sends a command whose reply must be the line want.
 func (c *client) expect(want string, args ...string) error {
+	c.reply = ""
 	c.conn.SetDeadline(time.Now().Add(patience))
 	if _, err := c.conn.Write(nettest.Command(args...)); err != nil {
 		return fmt.Errorf("client %d: send %s: %w", c.id, args[0], err)
@@ -123,6 +148,7 @@ func (c *client) expect(want string, args ...string) error {
 	if err != nil {
 		return fmt.Errorf("client %d: %s: %w", c.id, args[0], err)
 	}
+	c.reply = got
 	if got != want+"\r\n" {
 		return fmt.Errorf("client %d: %s: got %q, want %q", c.id, args[0], got, want)
 	}

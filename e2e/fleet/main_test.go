@@ -4,6 +4,8 @@ package fleet
 
 import (
 	"flag"
+	"fmt"
+	"os"
 	"testing"
 	"time"
 
@@ -15,6 +17,7 @@ var (
 	clients   = flag.Int("clients", 10_000, "clients of all proxies together")
 	proxies   = flag.Int("proxies", 20, "proxies")
 	rate      = flag.Int("rate", 2000, "calls a second of all clients together")
+	sidecars  = flag.Int("sidecars", 2000, "proxies that each have one client, which calls every four seconds")
 	settle    = flag.Duration("settle", 6*time.Second, "time under load after each fault, and of each stream")
 	direct    = flag.Int("direct", 4000, "TLS clients that reconnect to the leader at once")
 	requests  = flag.Int("requests", 3000, "requests that each have their own connection")
@@ -22,4 +25,10 @@ var (
 	streaming = flag.Int("streaming", 40, "clients that send without waiting for replies")
 )
 
-func TestMain(m *testing.M) { framework.Main(m) }
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == hostCommand {
+		fmt.Println(hostProxies(os.Args[2], os.Args[3], os.Args[4:]))
+		os.Exit(1)
+	}
+	framework.Main(m)
+}

@@ -3,26 +3,20 @@ package proxy
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"limitd/internal/base/osutil"
 	"limitd/internal/client"
 )
 
 const (
-	// resolveEvery is how often names are resolved, and resolveSoon while none of the nodes leads. All
-	// nodes may be replaced within seconds, and the new ones must be known before the old ones stop.
+	// resolveEvery is the least time between two lookups, and resolveSoon while none of the nodes leads.
 	resolveEvery = time.Second
 	resolveSoon  = 200 * time.Millisecond
 	// reloadEvery is how often certificates are read while all nodes are up.
 	reloadEvery = 10 * time.Second
-	// redialEvery is how often an address is dialled although its node is up. The old connections would go
-	// on working after a certificate has expired, or after a load balancer has got other nodes.
-	redialEvery = 10 * time.Second
 
 	maxAddresses = 64
 )
@@ -32,28 +26,34 @@ type address struct {
 	addr string
 	tls  atomic.Pointer[tls.Config] // nil: plaintext
 	stop context.CancelFunc         // ends explore
+	wake chan struct{}              // has explore look whether a dial is due
 
 	// These are guarded by nodes.mu.
-	listed bool      // a target resolves to it now
-	dialed time.Time // by explore
-	err    error     // of that dial
-	last   *node     // has answered the last such dial that succeeded; may be nil
+	listed bool // a target resolves to it now
+	dial   dialRecord
+	err    error // of that dial
+	last   *node // has answered the last such dial that succeeded; may be nil
+
+	ledToServed bool // at some time, last was of the served history
 }
 
 // run finds and watches the nodes, until ctx ends.
 func (ns *nodes) run(ctx context.Context) {
 	ns.ctx = ctx
 	go ns.keepPulse(ctx)
-	var resolved time.Time
+	go ns.keepSweeping(ctx)
 	for {
-		if ns.view().leader == nil || time.Since(resolved) >= resolveEvery {
-			resolved = time.Now()
+		pause := resolveEvery
+		if ns.view().leader == nil {
+			pause = resolveSoon
+		}
+		if time.Since(ns.resolved) >= pause {
 			ns.update(ns.resolve(ctx))
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(resolveSoon):
+		case <-ns.resolveNow:
 		case <-ns.reloadNow:
 			ns.reloadAndRedial(ctx)
 		}
@@ -72,8 +72,9 @@ func (ns *nodes) reloadAndRedial(ctx context.Context) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	for _, a := range ns.addresses {
-		a.dialed = time.Time{}
+		a.dial = dialRecord{}
 	}
+	ns.pace.hurry()
 }
 
 // reload reads the targets and their certificates again, if that is due.
@@ -147,6 +148,7 @@ func (ns *nodes) update(found map[string]*tls.Config) {
 	for addr, a := range ns.addresses {
 		_, a.listed = found[addr]
 	}
+	ns.resolved = time.Now()
 	ns.forgetNodes()
 	for addr, a := range ns.addresses {
 		if !a.listed && a.last == nil {
@@ -159,61 +161,11 @@ func (ns *nodes) update(found map[string]*tls.Config) {
 			a.tls.Store(config)
 		} else if len(ns.addresses) < maxAddresses {
 			ctx, stop := context.WithCancel(ns.ctx)
-			a := &address{addr: addr, stop: stop, listed: true, err: errNotProbed}
+			a := &address{addr: addr, stop: stop, wake: make(chan struct{}, 1), listed: true, err: errNotProbed}
 			a.tls.Store(config)
 			ns.addresses[addr] = a
 			go ns.explore(ctx, a)
 		}
-	}
-	ns.publish()
-}
-
-// explore dials an address from time to time, to learn which node it leads to.
-func (ns *nodes) explore(ctx context.Context, a *address) {
-	for ctx.Err() == nil {
-		if ns.dialIsDue(a) {
-			up, err := dial(ctx, a, ns.self, false)
-			ns.noteDial(a, up, osutil.Cause(err)) // without the port of this attempt
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(probeEvery):
-		}
-	}
-}
-
-func (ns *nodes) dialIsDue(a *address) bool {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	pause, v := ns.redialEvery, ns.view()
-	switch {
-	case !a.last.answers():
-		pause = 0
-	case ns.history.leaving: // a load balancer may still lead to the served history too
-		pause = resolveSoon
-	case a.err != nil:
-		pause = resolveEvery
-	case v.leader == nil && time.Since(ns.leaderSeen) > resolveEvery: // a load balancer may lead to a leader that is not known yet
-		pause = resolveEvery
-	}
-	return time.Since(a.dialed) >= min(pause, ns.redialEvery)
-}
-
-func (ns *nodes) noteDial(a *address, up *upstream, err error) {
-	ns.mu.Lock()
-	defer ns.mu.Unlock()
-	switch {
-	case fmt.Sprint(err) == fmt.Sprint(a.err), ns.ctx.Err() != nil:
-	case err != nil && a.last.answers():
-		ns.cfg.Log.Warn("cannot open a new connection to a node; its open ones still work", "node", a.addr, "error", err)
-	case err != nil:
-		ns.cfg.Log.Warn("node is down", "node", a.addr, "error", err)
-	case a.last.answers():
-		ns.cfg.Log.Info("node accepts connections again", "node", a.addr)
-	}
-	a.dialed, a.err = time.Now(), err
-	if err == nil {
-		a.last = ns.adopt(a, up)
 	}
 	ns.publish()
 }

@@ -97,6 +97,11 @@ func (s *session) deliver() error {
 		d.size = len(s.in.batch())
 	}
 	d.decidedBefore = s.p.decided.Load()
+	if s.refreshIfNeeded() {
+		now = time.Now()
+	}
+	s.overdue.start(&s.p.nodes.pace, overdueAfter, hurriedSweeps)
+	defer s.overdue.stop()
 	lastFailures := 0
 	for pause := time.Duration(0); ; pause = min(max(2*pause, retryPause), retryPauseMax) {
 		v, last := s.awaitLeader(&d, now)
@@ -113,6 +118,9 @@ func (s *session) deliver() error {
 		if err == nil || err == errRelay {
 			s.settleAt(to.node)
 			return err
+		}
+		if err != errRenumber {
+			s.p.nodes.pace.hurryForCall()
 		}
 		if last {
 			lastFailures++
@@ -187,6 +195,7 @@ func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last bool) {
 		select {
 		case <-v.outdated:
 		case <-time.After(left):
+			s.p.nodes.beat() // so that all of this wait counts, if a freeze follows
 		}
 	}
 }
@@ -205,7 +214,7 @@ func (v *view) candidates() []peer {
 	if len(v.led) > 0 {
 		return v.led
 	}
-	return v.leaderless
+	return v.survivors
 }
 
 func indexOf(peers []peer, n *node) int {

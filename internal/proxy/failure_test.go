@@ -145,7 +145,7 @@ func TestConnectionThatTheNodeHasClosedRaisesNoDoubt(t *testing.T) {
 	for _, id := range direct.clientIDs("name=limitd-proxy") {
 		direct.do("CLIENT KILL ID "+id, ":")
 	}
-	r.eventually("the relay has closed them", func() bool { return r.nodes[0].closed.Load() > warmConnections })
+	r.eventually("the relay has closed them", func() bool { return r.nodes[0].closed.Load() >= 2 })
 	time.Sleep(pool.CheckAfter)
 	c.do("CLIENT KILL ID 999", ":0") // a command that is never repeated
 }
@@ -214,6 +214,7 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 		return nil, errors.New("no such host")
 	}
 	targets, _ := cfg.Targets()
+	cfg.Watchful = true
 	ns := newNodes(&cfg, targets, new(seats))
 	go ns.run(t.Context())
 	failed := func() bool { return ns.view().err != nil && ns.view().err.Error() == "no such host" }
@@ -254,6 +255,7 @@ func TestNodeThatRefusesNewConnectionsIsReportedAndStillUsed(t *testing.T) {
 	r := newRig(t, nil)
 	cfg := r.proxy.cfg
 	cfg.Targets = func() ([]client.Target, error) { return []client.Target{{Host: r.nodes[1].addr}}, nil }
+	cfg.Watchful = true
 	ns := newNodes(&cfg, nil, new(seats))
 	ns.redialEvery = 0
 	go ns.run(t.Context())

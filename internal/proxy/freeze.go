@@ -9,7 +9,7 @@ const (
 	// shortestFreeze is the gap between two pulses from which the process counts as having been frozen.
 	shortestFreeze = time.Second
 	// longFreeze is a freeze after which no connection is trusted. The network may have dropped it without
-	// telling either end, and a batch would then wait on it for the whole timeout.
+	// telling either end, and a new one is quicker than finding that out.
 	longFreeze = 10 * time.Second
 	// resendWithin bounds the freezes that a batch outlives. The leader keeps a slot's record for an
 	// hour, and a later copy would take effect again.
@@ -31,7 +31,7 @@ func (p *pulse) gap(now time.Time) time.Duration {
 func (ns *nodes) keepPulse(ctx context.Context) {
 	for ctx.Err() == nil {
 		ns.beat()
-		time.Sleep(shortestFreeze / 4)
+		time.Sleep(shortestFreeze / 2)
 	}
 }
 
@@ -56,14 +56,15 @@ func (ns *nodes) noticeFreeze(now time.Time) time.Duration {
 	return ns.pulse.Load().frozen
 }
 
-// thaw returns the next pulse, and whether it ends a freeze. After a long one, the proxy looks for the nodes as
+// thaw returns the next pulse, and the freeze that it ends, if any. After a long one, the proxy looks for the nodes as
 // it does at its start, but keeps its history. It needs ns.mu.
-func (ns *nodes) thaw() (_ *pulse, thawed bool) {
+func (ns *nodes) thaw() (_ *pulse, freeze time.Duration) {
 	last, now := ns.pulse.Load(), time.Now()
 	gap := last.gap(now)
 	if gap < shortestFreeze {
-		return &pulse{now, last.frozen}, false
+		return &pulse{now, last.frozen}, 0
 	}
+	ns.pace.called.clear()
 	if gap >= longFreeze {
 		ns.cfg.Log.Info("reconnecting after a freeze", "frozen", gap.Round(time.Second))
 		for _, n := range ns.byKey {
@@ -73,9 +74,11 @@ func (ns *nodes) thaw() (_ *pulse, thawed bool) {
 		for _, a := range ns.addresses {
 			a.last = nil
 			a.err = errNotProbed
+			a.dial = dialRecord{}
 		}
+		ns.pace.hurry()
 	}
-	return &pulse{now, last.frozen + gap}, true
+	return &pulse{now, last.frozen + gap}, gap
 }
 
 // skipFreezes postpones the deadline by the freezes since the last call.

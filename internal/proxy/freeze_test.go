@@ -16,9 +16,12 @@ func TestFreezeIsNoPartOfAnOutage(t *testing.T) {
 	for _, freeze := range []time.Duration{5 * time.Second, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			ns := idleNodes()
+			const ran = 900 * time.Millisecond
+			time.Sleep(ran)
+			ns.beat()
 			time.Sleep(freeze)
 			ns.noticeFreeze(time.Now())
-			if lasted := time.Since(ns.view().outage); lasted != 0 {
+			if lasted := time.Since(ns.view().outage); lasted != ran {
 				t.Errorf("after a freeze of %v, the outage has lasted %v", freeze, lasted)
 			}
 		})

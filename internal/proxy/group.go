@@ -125,6 +125,9 @@ func (s *session) sendShared(n *node, part *link.Part, deadline time.Time) error
 		failAll(g.members, err)
 	case g.exchange(up):
 		n.shared.Put(up)
+		if n.groups.underWay.Load() > 1 {
+			s.p.nodes.crowded.set()
+		}
 	default:
 		n.shared.Discard(up)
 	}

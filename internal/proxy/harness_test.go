@@ -60,14 +60,15 @@ type rigNode struct {
 	direct  string // the node itself
 	addr    string // the relay
 
-	role           atomic.Value // string
-	term           atomic.Uint64
-	level          atomic.Uint32
-	silent         atomic.Bool // the relay drops everything
-	batches        atomic.Int64
-	opened, closed atomic.Int64                 // connections of the relay
-	history        atomic.Pointer[link.History] // nil: none
-	behind         atomic.Value                 // string: where the relay leads
+	role            atomic.Value // string
+	term            atomic.Uint64
+	level           atomic.Uint32
+	silent          atomic.Bool // the relay drops everything
+	batches, probes atomic.Int64
+	dropped         atomic.Int64                 // the relay drops everything on its first so many connections, as a NAT does
+	opened, closed  atomic.Int64                 // connections of the relay
+	history         atomic.Pointer[link.History] // nil: none
+	behind          atomic.Value                 // string: where the relay leads
 }
 
 func (n *rigNode) Status() admin.Status {
@@ -88,6 +89,7 @@ func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 	r := &rig{Cluster: testnode.New(t, nil), t: t}
 	quiet := slog.New(slog.DiscardHandler)
 	cfg, nodeCfg := DefaultConfig(), resp.Config{Logger: quiet}
+	cfg.quiet = time.Second
 	var targets []client.Target
 	cfg.Timeout, cfg.Log = patience, quiet
 	cfg.Targets = func() ([]client.Target, error) { return targets, nil }
@@ -143,16 +145,19 @@ func (r *rig) reconfigureFollower(cfg resp.Config, mode resp.Mode) {
 }
 
 func (n *rigNode) relay(from net.Conn) {
-	n.opened.Add(1)
+	number := n.opened.Add(1)
 	defer n.closed.Add(1)
 	var loseReply atomic.Bool
 	unlessSilent := func(b []byte) []byte {
-		if n.silent.Load() {
+		if n.silent.Load() || number <= n.dropped.Load() {
 			return nil
 		}
 		return b
 	}
 	nettest.Relay(from, n.behind.Load().(string), func(b []byte) ([]byte, bool) {
+		if bytes.Contains(b, []byte("RL.LINK")) {
+			n.probes.Add(1)
+		}
 		f := arrives
 		if link.BeginsBatch(b) {
 			n.batches.Add(1)
@@ -183,7 +188,10 @@ func (r *rig) eventually(what string, holds func() bool) {
 
 func (r *rig) await(what string, holds func(*view) bool) {
 	r.t.Helper()
-	r.eventually(what, func() bool { return holds(r.proxy.nodes.view()) })
+	r.eventually(what, func() bool {
+		r.proxy.nodes.pace.hurry()
+		return holds(r.proxy.nodes.view())
+	})
 }
 
 // conn is a client.
@@ -268,7 +276,7 @@ func (c *conn) do(command, prefix string) {
 
 func (r *rig) awaitWarm() {
 	r.t.Helper()
-	warm := int64(len(r.nodes) * min(warmConnections, r.proxy.cfg.MaxShared))
+	warm := int64(len(r.nodes) * min(r.proxy.nodes.warm(), r.proxy.cfg.MaxShared))
 	r.eventually("the pools are warm", func() bool { return r.proxy.nodes.poolStats.Connections.Load() >= warm })
 }
 

@@ -52,6 +52,14 @@ type survey struct {
 
 func (s *survey) hasMajority(x sighting) bool { return 2*x.listed > s.listed }
 
+// outnumbers reports whether x has more addresses than own can have.
+func (s *survey) outnumbers(x, own sighting) bool {
+	if !x.led && own.succeeds(x.History) {
+		return false // these are the remains of a cluster that own has replaced
+	}
+	return x.listed > own.listed+s.untried
+}
+
 func (s *survey) findOrAdd(h link.History) *sighting {
 	i := slices.IndexFunc(s.sightings, func(x sighting) bool { return x.History == h })
 	if i < 0 {
@@ -82,11 +90,11 @@ func (s *since) lasted(d time.Duration, now time.Time, holds bool) bool {
 //
 //   - Its cluster has no leader, and the other is a recovery or restore of it: --timeout
 //   - Every address leads to the other cluster, as when you point the name at it: 10 s, and about
-//     10 s more if the address is that of a load balancer
+//     30 s more if the address is that of a load balancer
 //   - No address leads to its own cluster, and the other has most addresses or is a restore of it:
 //     30 s
 //   - It started without a majority for its cluster, and more addresses now lead to the other: At
-//     once
+//     once, even if the other has no leader
 type chooser struct {
 	served    link.History // unknown until the first choice
 	guessed   bool         // it was chosen at the start without a majority, and has had none since
@@ -95,6 +103,8 @@ type chooser struct {
 
 	answered, leaderless, replaced, abandoned since
 }
+
+const outnumbered = "more addresses lead to it, and the previous one never had a majority"
 
 // observe takes the present survey. If the proxy moves to another history, it returns the reason.
 func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reason string) {
@@ -118,6 +128,10 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	}
 	own.listed += s.unknown
 	own.led = own.led || s.unknown > 0
+	if c.guessed && own.led && len(seen) > 0 && s.outnumbers(seen[0], own) {
+		*c = chooser{served: seen[0].History, guessed: !s.hasMajority(seen[0])}
+		return outnumbered
+	}
 	others := slices.DeleteFunc(seen, func(x sighting) bool { return x.History == c.served || x.listed == 0 || !x.led })
 	leaderless := c.leaderless.lasted(timeout, now, !own.led)
 	replaced := c.replaced.lasted(replacedAfter, now, len(others) > 0 && others[0].listed == s.listed)
@@ -125,7 +139,6 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	successor := slices.IndexFunc(others, func(x sighting) bool { return x.succeeds(c.served) })
 	// A stranger at a few addresses is no replacement. It would admit calls from empty counts during an outage.
 	majority := len(others) > 0 && s.hasMajority(others[0])
-	outnumbered := own.led && len(others) > 0 && others[0].listed > own.listed+s.untried
 	c.leaving = own.listed == 0 && (majority || successor >= 0)
 	switch {
 	case leaderless && successor >= 0:
@@ -134,9 +147,9 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	case replaced:
 		*c = chooser{served: others[0].History}
 		return "every address leads to it"
-	case c.guessed && (majority || outnumbered):
-		*c = chooser{served: others[0].History, guessed: !majority}
-		return "more addresses lead to it, and the previous one never had a majority"
+	case c.guessed && majority:
+		*c = chooser{served: others[0].History}
+		return outnumbered
 	case abandoned && majority:
 		*c = chooser{served: others[0].History}
 		return "most addresses lead to it, and none to the previous one"
@@ -158,9 +171,21 @@ func (c *chooser) chooseFirst(now time.Time, seen []sighting, s survey) {
 		return // the node that is restarting will break the tie
 	}
 	if s.hasMajority(seen[0]) || s.untried == 0 || waited {
-		c.served = seen[0].History
+		c.served = breakTie(seen)
 		c.guessed = !s.hasMajority(seen[0])
 	}
+}
+
+// breakTie chooses among the first sightings, if they have equally many addresses. If the proxy's own
+// cluster had a quorum, most addresses would lead to it. So the one that has a leader is the likelier stranger.
+func breakTie(seen []sighting) link.History {
+	first := seen[0]
+	for _, x := range seen {
+		if x.listed == first.listed && !x.led && !first.succeeds(x.History) {
+			return x.History
+		}
+	}
+	return first.History
 }
 
 // serves reports whether a node with that history may get batches. A missing history is not another one.

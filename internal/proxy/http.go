@@ -24,7 +24,11 @@ type stats struct {
 
 // Ready reports whether a node that accepts connections knows a leader.
 func (p *Proxy) Ready() bool {
-	return slices.ContainsFunc(p.nodes.view().forNewSessions().led, func(n peer) bool { return !n.refuses })
+	ready := slices.ContainsFunc(p.nodes.view().forNewSessions().led, func(n peer) bool { return !n.refuses })
+	if !ready {
+		p.nodes.pace.hurry()
+	}
+	return ready
 }
 
 // NewRegistry returns a registry with the metrics of the process, and further ones.

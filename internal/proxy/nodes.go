@@ -23,7 +23,10 @@ const (
 	// reportFor is how long a node of another cluster is watched after a load balancer has last led to it.
 	reportFor = 2 * time.Minute
 
+	// warmConnections are kept open to each node, for crowdedFor after two batches were under way at once.
+	// Otherwise one is.
 	warmConnections = 4
+	crowdedFor      = 5 * time.Minute
 	// privateDialers is high, because each borrower of the private pool may need a new connection.
 	privateDialers = 128
 	// maxDetours is how often a dial is repeated when a load balancer leads to other nodes.
@@ -33,6 +36,7 @@ const (
 // node is one process of limitd serve.
 type node struct {
 	key   string
+	id    string                  // see link.Status.Node
 	via   atomic.Pointer[address] // has led to it last
 	wake  chan struct{}           // asks for a probe now
 	fresh chan *upstream          // a new connection for the probes
@@ -42,10 +46,12 @@ type node struct {
 	groups          groups
 
 	// These are guarded by nodes.mu.
-	status link.Status // its last answer
-	err    error       // of the last probe; nil while the node is up
-	heard  time.Time   // when the last probe that it has answered was sent
-	dialed time.Time   // when an address last led to it
+	status  link.Status // its last answer
+	err     error       // of the last probe; nil while the node is up
+	heard   time.Time   // when the last probe that it has answered was sent
+	doubted time.Time   // when the first probe was sent that it has failed since
+	wasLed  bool        // it has known a leader, so its table is loaded
+	dialed  time.Time   // when an address last led to it
 }
 
 // nodeKey names the node that has answered on a connection. Older releases can only be known by their address.
@@ -64,17 +70,20 @@ func (n *node) giveUp() {
 
 // nodes watches the nodes of the cluster.
 type nodes struct {
-	cfg       *Config
-	ctx       context.Context // of run
-	self      link.Proxy
-	seats     *seats
-	targets   []client.Target
-	loaded    time.Time // when targets were last read
-	reloadNow chan struct{}
-	names     resolve.Resolver
-	current   atomic.Pointer[view]
-	pulse     atomic.Pointer[pulse] // the latest; written under mu
-	poolStats pool.Stats
+	cfg        *Config
+	ctx        context.Context // of run
+	self       link.Proxy
+	seats      *seats
+	targets    []client.Target
+	loaded     time.Time // when targets were last read
+	reloadNow  chan struct{}
+	resolveNow chan struct{}
+	pace       pace
+	crowded    stamp // see warmConnections
+	names      resolve.Resolver
+	current    atomic.Pointer[view]
+	pulse      atomic.Pointer[pulse] // the latest; written under mu
+	poolStats  pool.Stats
 
 	redialEvery time.Duration
 
@@ -83,7 +92,8 @@ type nodes struct {
 	byKey        map[string]*node
 	history      chooser
 	leaderSince  time.Time          // when the current view's leader was first seen to lead
-	leaderSeen   time.Time          // when a view with a leader was last replaced
+	leaderSeen   uint64             // the sweep in which a view with a leader was last replaced
+	resolved     time.Time          // the last lookup; only run writes it
 	announceNode context.CancelFunc // ends view.nodeUp
 	lookupErr    error
 	cannotResend bool // has been logged
@@ -98,8 +108,9 @@ var (
 func newNodes(cfg *Config, targets []client.Target, seats *seats) *nodes {
 	ns := &nodes{
 		cfg: cfg, targets: targets, seats: seats, redialEvery: redialEvery,
-		addresses: map[string]*address{}, byKey: map[string]*node{}, reloadNow: make(chan struct{}, 1),
+		addresses: map[string]*address{}, byKey: map[string]*node{}, reloadNow: make(chan struct{}, 1), resolveNow: make(chan struct{}, 1),
 	}
+	ns.pace.hurried = make(chan struct{}, 1)
 	rand.Read(ns.self.ID[:])
 	ns.self.Front = cfg.Front
 	ns.names = resolve.Resolver{Lookup: cfg.Lookup, Log: cfg.Log}
@@ -131,22 +142,30 @@ func (ns *nodes) adopt(a *address, up *upstream) *node {
 func (ns *nodes) add(a *address, up *upstream) *node {
 	ctx, stop := context.WithCancel(ns.ctx)
 	n := &node{
-		key: nodeKey(a, up), wake: make(chan struct{}, 1), fresh: make(chan *upstream, 1), stop: stop,
-		status: up.greeting, err: errNotProbed, heard: time.Now(), dialed: time.Now(),
+		key: nodeKey(a, up), id: up.greeting.Node, wake: make(chan struct{}, 1), fresh: make(chan *upstream, 1), stop: stop,
+		status: up.greeting, err: errNotProbed, doubted: time.Now(), dialed: time.Now(),
 	}
 	n.via.Store(a)
 	n.groups = groups{made: time.Now(), open: map[groupKey]*group{}}
 	dial := func() (*upstream, error) { return ns.dialNode(ctx, n, false) }
 	dialInTurn := func() (*upstream, error) { return ns.dialNode(ctx, n, true) }
-	shared := pool.Config[*upstream]{Dial: dial, Dialers: 1, Max: ns.cfg.MaxShared, MaxWait: borrowTimeout, Stats: &ns.poolStats}
+	ping := func(up *upstream, left time.Duration) error { return up.ping(min(left, ns.cfg.silence)) }
+	shared := pool.Config[*upstream]{Dial: dial, Ping: ping, Dialers: 1, Max: ns.cfg.MaxShared, MaxWait: borrowTimeout, Stats: &ns.poolStats}
 	if up.greeting.Linked() {
-		shared.Warm = warmConnections
+		shared.Warm = ns.warm
 	}
 	n.shared = pool.New(ctx, shared)
-	n.private = pool.New(ctx, pool.Config[*upstream]{Dial: dialInTurn, Dialers: privateDialers, Max: ns.cfg.MaxClients, LongLoans: true, MaxWait: borrowTimeout, Stats: &ns.poolStats})
+	n.private = pool.New(ctx, pool.Config[*upstream]{Dial: dialInTurn, Ping: ping, Dialers: privateDialers, Max: ns.cfg.MaxClients, LongLoans: true, MaxWait: borrowTimeout, Stats: &ns.poolStats})
 	ns.byKey[n.key] = n
 	go ns.watch(ctx, n, up)
 	return n
+}
+
+func (ns *nodes) warm() int {
+	if ns.crowded.within(crowdedFor) {
+		return warmConnections
+	}
+	return 1
 }
 
 // dialNode opens a connection to one particular node.
@@ -156,6 +175,11 @@ func (ns *nodes) dialNode(ctx context.Context, n *node, takeTurns bool) (*upstre
 		up, err := dial(ctx, a, ns.self, takeTurns)
 		if err != nil || nodeKey(a, up) == n.key {
 			return up, err
+		}
+		if n.id != "" && up.greeting.Node == n.id { // it has restarted, so no further dial can reach it
+			ns.noteDial(a, up, nil)
+			signal(n.wake)
+			break
 		}
 		ns.mu.Lock()
 		ns.adopt(a, up)
@@ -171,7 +195,7 @@ func (ns *nodes) forgetNodes() {
 		listed[a.last] = listed[a.last] || a.listed
 	}
 	for key, n := range ns.byKey {
-		gone := n.err != nil && time.Since(n.heard) >= forgetAfter
+		gone := n.err != nil && time.Since(n.doubted) >= forgetAfter
 		foreign := ns.history.served.Known() && !ns.history.serves(n.status.History)
 		if n.via.Load().listed && time.Since(n.dialed) < reportFor {
 			foreign = false
@@ -206,7 +230,13 @@ func (ns *nodes) note(n *node, sent time.Time, status link.Status, err error) {
 		ns.cfg.Log.Info("node is up", "node", n.addr(), "id", status.Node)
 	}
 	changed := healthChanged || status != n.status
+	if n.err == nil && err != nil {
+		n.doubted = sent
+		signal(n.via.Load().wake)
+		ns.pace.hurry()
+	}
 	n.status, n.err = status, err
+	n.wasLed = n.wasLed || status.Role != link.Leaderless
 	if changed {
 		ns.publish()
 	}
@@ -216,7 +246,7 @@ func (ns *nodes) note(n *node, sent time.Time, status link.Status, err error) {
 		if !ns.history.serves(status.History) { // subscribers and waiting calls must leave it too
 			n.private.Suspend()
 		}
-	case err == errDeposed, time.Since(n.heard) >= ns.cfg.silence: // a node that is stopping first gets time to answer
+	case err == errDeposed, time.Since(n.doubted) >= ns.cfg.silence: // a node that is stopping first gets time to answer
 		n.giveUp()
 	}
 }

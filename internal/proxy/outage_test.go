@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"limitd/internal/proxy/link"
 )
 
 // A node answers a PING even while its disk hangs.
@@ -51,5 +53,26 @@ func TestLateDetectionDoesNotProlongTheWait(t *testing.T) {
 			stop()
 			time.Sleep(shortestFreeze)
 		})
+	}
+}
+
+func TestSurvivorAnswersInAnOutage(t *testing.T) {
+	joined := link.Status{Process: "p", History: production}
+	kinds := map[rune]*node{'e': {status: link.Status{Process: "p"}}, 'r': {status: joined}, 's': {status: joined, wasLed: true}}
+	// The nodes are empty, have restarted or have survived.
+	for up, want := range map[string]string{"ese": "s", "rse": "s", "srs": "ss", "eer": "r", "ee": "ee"} {
+		var v view
+		for _, kind := range up {
+			kinds[kind].key = string(kind)
+			kinds[kind].via.Store(new(address))
+			v.add(kinds[kind], nil)
+		}
+		got := ""
+		for _, p := range v.candidates() {
+			got += p.key
+		}
+		if got != want {
+			t.Errorf("of %q, %q get the calls, want %q", up, got, want)
+		}
 	}
 }

@@ -45,6 +45,9 @@ func (c *private) reuse(n *node) bool {
 	if c.node != n || !n.private.Unpark(c.upstream) {
 		return false
 	}
+	if c.greeting.Linked() && time.Since(c.used) >= pool.StaleAfter {
+		return false // a ping would become part of its transaction
+	}
 	return time.Since(c.used) < pool.CheckAfter || c.Open()
 }
 
@@ -182,6 +185,8 @@ func runAlone(part *link.Part, deadline time.Time) []byte {
 func (s *session) awaitReply(d *delivery) error {
 	up, began := s.own.upstream, s.own.used
 	up.conn.SetDeadline(time.Time{})
+	s.overdue.start(&s.p.nodes.pace, waitingSweeps, waitingSweeps)
+	defer s.overdue.start(&s.p.nodes.pace, overdueAfter, hurriedSweeps)
 	var early []byte // what the client sends meanwhile
 	gone := make(chan bool, 1)
 	go func() {

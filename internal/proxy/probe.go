@@ -10,7 +10,6 @@ import (
 )
 
 const (
-	probeEvery = 100 * time.Millisecond
 	// rosterEvery is how often a probe tells the node which sessions still use it.
 	rosterEvery = time.Second
 	// defaultSilence is how long a node may leave a probe unanswered. It equals the default of raft.silence_timeout.
@@ -19,7 +18,7 @@ const (
 
 var errSilent = errors.New("no answer within " + defaultSilence.String())
 
-// watch probes a node until ctx ends. It uses the latest connection that has led to the node.
+// watch probes a node in each sweep, until ctx ends. It uses the latest connection that has led to the node.
 func (ns *nodes) watch(ctx context.Context, n *node, up *upstream) {
 	defer func() { up.Close() }()
 	var err error
@@ -42,7 +41,6 @@ func (ns *nodes) watch(ctx context.Context, n *node, up *upstream) {
 		select {
 		case <-ctx.Done():
 		case <-n.wake:
-		case <-time.After(probeEvery):
 		case fresh := <-n.fresh:
 			up.Close()
 			up, err = fresh, nil
@@ -63,6 +61,16 @@ func (u *upstream) probe(self link.Proxy, roster link.Roster, silence time.Durat
 	}
 	u.send(request, time.Now().Add(dialTimeout))
 	return u.awaitStatus(silence)
+}
+
+// ping returns an error unless the node answers on an idle connection of a pool.
+func (u *upstream) ping(silence time.Duration) error {
+	u.send([]byte(link.Probe), time.Now().Add(dialTimeout))
+	_, _, err := u.awaitStatus(silence)
+	if _, refused := err.(link.ErrorReply); refused { // its last borrower has left a transaction open
+		return nil
+	}
+	return err
 }
 
 func (u *upstream) awaitStatus(silence time.Duration) (link.Status, []link.SessionID, error) {

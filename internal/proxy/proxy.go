@@ -8,9 +8,11 @@
 //
 // These files find the nodes:
 //
-//	addresses.go  resolves the names, and dials each address to learn where it leads
+//	pace.go       decides when to probe, dial and resolve
+//	addresses.go  resolves the names
+//	explore.go    dials each address to learn where it leads
 //	nodes.go      keeps each node's status and pools
-//	probe.go      asks a node ten times a second
+//	probe.go      asks a node for its status
 //	history.go    chooses the cluster to serve, if several answer
 //	view.go       publishes which nodes are up and which one leads
 //	freeze.go     notices that the process has not been running
@@ -75,11 +77,15 @@ type Config struct {
 	MaxBuffers      int64 // bytes of large commands, large replies and unread replies of all sessions
 	Log             *slog.Logger
 
+	// Watchful makes even an idle proxy probe ten times a second. The mirror's switch travels in the probes.
+	Watchful bool
+
 	// Package ports sets these two.
 	Front func() string           // see link.Proxy
 	Admit func(link.Status) error // returns why a node of the served history may not be used
 
 	silence time.Duration // tests lengthen it, so that a busy machine gives no node up
+	quiet   time.Duration // tests lengthen quietSweeps, so that only calls cause sweeps
 }
 
 // DefaultConfig returns the values to start from. The bounds on sizes are a node's.
@@ -111,6 +117,7 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p := &Proxy{cfg: cfg}
 	p.cfg.silence = cmp.Or(cfg.silence, defaultSilence)
+	p.cfg.quiet = cmp.Or(cfg.quiet, quietSweeps)
 	p.nodes = newNodes(&p.cfg, targets, &p.seats)
 	p.buffers.Max = cfg.MaxBuffers
 	p.logFailure.Interval = 10 * time.Second

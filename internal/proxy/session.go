@@ -58,6 +58,7 @@ type session struct {
 	home      atomic.Pointer[node] // has answered the last batch
 	trying    atomic.Pointer[node] // has got the latest copy
 	own       private
+	overdue   alarm
 	stayUntil time.Time // after a failed move to the leader, when to try again
 
 	request  []byte     // memory of the next RL.BATCH

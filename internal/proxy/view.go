@@ -31,6 +31,8 @@ type view struct {
 	leader     *peer  // nil if none of the nodes leads
 	led        []peer // the leader, and the followers that know one
 	leaderless []peer
+	survivors  []peer          // those of leaderless that can answer best
+	term       uint64          // the highest that a node of the history has reported
 	older      []peer          // nodes of a release without RL.BATCH
 	outage     time.Time       // since when led is empty
 	err        error           // why some node is down
@@ -83,12 +85,15 @@ var errForeign = errors.New("the node belongs to another cluster")
 
 // publish makes a new view. It and the functions below need ns.mu.
 func (ns *nodes) publish() {
-	now, thawed := ns.thaw()
+	now, freeze := ns.thaw()
 	defer ns.pulse.Store(now) // last, so that a session that sees it also sees the view
 	old := ns.view()
 	v := &view{err: ns.lookupErr, outdated: make(chan struct{})}
 	v.histories = ns.chooseHistory(now.at.Add(-now.frozen), old.histories)
 	v.history = ns.history.served
+	if v.history == old.history {
+		v.term = old.term
+	}
 	for _, key := range slices.Sorted(maps.Keys(ns.byKey)) {
 		switch n := ns.byKey[key]; {
 		case n.err != nil:
@@ -102,17 +107,24 @@ func (ns *nodes) publish() {
 		}
 	}
 	for _, a := range ns.addresses {
+		if a.last != nil && v.history.Known() && a.last.status.History == v.history {
+			a.ledToServed = true
+		}
 		if a.err != nil {
 			v.err = fmt.Errorf("%s: %w", a.addr, a.err)
 		}
 	}
-	if len(v.led) == 0 {
-		v.outage = cmp.Or(old.outage, now.at)
-		if thawed { // the outage from before the freeze may be long over
-			v.outage = now.at
-		}
+	switch {
+	case len(v.led) > 0:
+	case old.outage.IsZero():
+		v.outage = now.at
+		ns.pace.hurry()
+	case v.term > old.term && !ns.pace.called.within(freshFor): // the last outage has ended while nobody called
+		v.outage = now.at
+	default:
+		v.outage = now.at.Add(-max(0, now.at.Sub(old.outage)-freeze))
 	}
-	ns.noteChanges(old, v, thawed)
+	ns.noteChanges(old, v, freeze > 0)
 	v.nodeUp = old.nodeUp
 	if v.nodesUp() == 0 && old.nodesUp() > 0 {
 		v.nodeUp, ns.announceNode = context.WithCancel(context.Background())
@@ -129,17 +141,33 @@ func (v *view) add(n *node, before *peer) {
 	st := n.status
 	p := peer{node: n, history: st.History, linked: st.Linked(), numbered: st.Numbered, older: st.Older, refuses: n.via.Load().err != nil}
 	p.switches = st.Switches
+	v.term = max(v.term, st.Term)
 	switch {
 	case p.older:
 		v.older = append(v.older, p)
 	case st.Role == link.Leaderless:
 		v.leaderless = append(v.leaderless, p)
+		v.survivors = slices.DeleteFunc(v.survivors, func(other peer) bool { return other.knowledge() < n.knowledge() })
+		if len(v.survivors) == 0 || v.survivors[0].knowledge() == n.knowledge() {
+			v.survivors = append(v.survivors, p)
+		}
 	default:
 		v.led = append(v.led, p)
 		if st.Role == link.Leader && leadsRather(n, v.leader, before) {
 			v.leader = &p
 		}
 	}
+}
+
+// knowledge ranks the nodes without a leader. To answer by on_error, a node needs the policies.
+func (n *node) knowledge() int {
+	switch {
+	case n.wasLed:
+		return 2
+	case n.status.History.Known(), !n.status.Linked(): // it may have restarted, and be unable to apply its log
+		return 1
+	}
+	return 0 // it is empty
 }
 
 // leadsRather reports whether n is a better choice than the other node that claims to lead, which may be
@@ -209,7 +237,7 @@ func (ns *nodes) survey() (s survey) {
 // noteChanges logs how a view differs from the one before, and reacts to a new leader.
 func (ns *nodes) noteChanges(old, v *view, thawed bool) {
 	if old.leader != nil {
-		ns.leaderSeen = time.Now()
+		ns.leaderSeen = ns.pace.sweeps.Load()
 	}
 	usable := v.forNewSessions().led
 	if len(usable) == 0 && len(old.forNewSessions().led) > 0 && !thawed {

@@ -30,6 +30,7 @@ func (f *proxyFlags) mirroringProxy(ctx context.Context) (*proxyParts, error) {
 		return nil, errors.New("--mirror does not work with --lambda-extension, because Lambda would freeze its queue: run the proxy as a service during the move")
 	}
 	cfg := f.cfg
+	cfg.Watchful = true
 	cfg.MaxClients += 2 * mirror.MaxLanes // for the lanes, and for sessions that are closing
 	p, err := proxy.New(cfg)
 	if err != nil {

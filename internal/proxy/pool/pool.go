@@ -11,6 +11,7 @@ package pool
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"sort"
 	"sync"
@@ -25,9 +26,16 @@ const (
 	// written to a closed one would be in doubt, although no node has seen it.
 	CheckAfter = 100 * time.Millisecond
 	tidyEvery  = 5 * time.Second
-	// failurePause is the least time between a failed dial and the next.
-	failurePause = 100 * time.Millisecond
+	// StaleAfter is the pause after which a connection must also answer a ping. A NAT may have dropped it
+	// without telling either end, and a request would then wait for its whole timeout.
+	StaleAfter = time.Second
 )
+
+// Backoff returns the pause after so many failed dials in a row. It doubles from 100 ms to 1 s, less some jitter.
+func Backoff(failures int) time.Duration {
+	d := min(50*time.Millisecond<<min(failures, 5), time.Second)
+	return d - rand.N(d/4)
+}
 
 // Errors of [Pool.Get], besides those of Config.Dial.
 var (
@@ -46,9 +54,10 @@ type Conn interface {
 // Config configures a pool.
 type Config[C Conn] struct {
 	Dial    func() (C, error)
-	Dialers int // how many dials may run at once
-	Warm    int // connections that are kept open
-	Max     int // connections in all
+	Ping    func(conn C, within time.Duration) error
+	Dialers int        // how many dials may run at once
+	Warm    func() int // connections that are kept open; nil: none
+	Max     int        // connections in all
 	// LongLoans says that a borrower may keep a connection for good, so nobody can count on its return.
 	LongLoans bool
 	MaxWait   time.Duration // for a connection, however late the borrower's deadline is
@@ -67,13 +76,16 @@ type Pool[C Conn] struct {
 	cfg Config[C]
 	ctx context.Context
 
-	mu      sync.Mutex
-	active  bool
-	idle    []idleConn[C] // the most recently used is last
-	lent    map[C]bool    // false while parked
-	waiters []*waiter[C]  // by deadline
-	dialers int           // including those that pause after their dial
-	dialErr error         // set during the pause after a failed dial
+	mu       sync.Mutex
+	active   bool
+	idle     []idleConn[C] // the most recently used is last
+	lent     map[C]bool    // false while parked
+	waiters  []*waiter[C]  // by deadline
+	dialers  int           // including those that pause after their dial
+	dialErr  error         // set during the pause after a failed dial
+	failures int           // of dials, in a row
+
+	suspended time.Time // last; a connection that was idle then is stale
 }
 
 type idleConn[C Conn] struct {
@@ -87,12 +99,16 @@ type waiter[C Conn] struct {
 }
 
 type loan[C Conn] struct {
-	conn C
-	err  error
+	conn  C
+	err   error
+	stale bool
 }
 
 // New returns a suspended pool. All its connections are closed when ctx ends.
 func New[C Conn](ctx context.Context, cfg Config[C]) *Pool[C] {
+	if cfg.Warm == nil {
+		cfg.Warm = func() int { return 0 }
+	}
 	p := &Pool[C]{cfg: cfg, ctx: ctx, lent: map[C]bool{}}
 	go func() {
 		for ctx.Err() == nil {
@@ -121,6 +137,7 @@ func (p *Pool[C]) Suspend() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.active = false
+	p.suspended = time.Now()
 	p.failWaiters(ErrSuspended)
 	for conn, busy := range p.lent {
 		if busy || p.ctx.Err() != nil {
@@ -152,6 +169,9 @@ func (p *Pool[C]) Unpark(conn C) bool {
 // Get borrows a connection, which must then go to Put or Discard.
 func (p *Pool[C]) Get(deadline time.Time) (C, error) {
 	got, w := p.lendOrQueue(deadline)
+	if got.stale {
+		return p.verify(got.conn, deadline)
+	}
 	if w == nil {
 		return got.conn, got.err
 	}
@@ -169,6 +189,23 @@ func (p *Pool[C]) Get(deadline time.Time) (C, error) {
 	return got.conn, got.err
 }
 
+// verify pings a borrowed connection. If that fails, the other stale ones have probably gone the same way.
+func (p *Pool[C]) verify(conn C, deadline time.Time) (none C, _ error) {
+	err := p.cfg.Ping(conn, time.Until(deadline))
+	if err == nil {
+		return conn, nil
+	}
+	p.Discard(conn)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for len(p.idle) > 0 && p.isStale(p.idle[0]) {
+		p.close(p.idle[0].conn)
+		p.idle = p.idle[1:]
+	}
+	p.grow()
+	return none, err
+}
+
 func (p *Pool[C]) lendOrQueue(deadline time.Time) (loan[C], *waiter[C]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -180,7 +217,7 @@ func (p *Pool[C]) lendOrQueue(deadline time.Time) (loan[C], *waiter[C]) {
 		p.idle = p.idle[:len(p.idle)-1]
 		if time.Since(last.since) < CheckAfter || last.conn.Open() {
 			p.lent[last.conn] = true
-			return loan[C]{conn: last.conn}, nil
+			return loan[C]{conn: last.conn, stale: p.isStale(last)}, nil
 		}
 		p.close(last.conn)
 	}
@@ -229,9 +266,9 @@ func (p *Pool[C]) Discard(conn C) {
 func (p *Pool[C]) dial() {
 	began := time.Now()
 	conn, err := p.cfg.Dial()
-	p.noteDial(conn, err)
+	failures := p.noteDial(conn, err)
 	if err != nil {
-		p.pause(failurePause)
+		p.pause(Backoff(failures))
 	} else if !p.cfg.LongLoans {
 		p.pause(time.Since(began))
 	}
@@ -245,12 +282,13 @@ func (p *Pool[C]) dial() {
 	}
 }
 
-func (p *Pool[C]) noteDial(conn C, err error) {
+func (p *Pool[C]) noteDial(conn C, err error) (failures int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dialErr = err
 	switch {
 	case err != nil:
+		p.failures++
 		if !p.expectsReturn() {
 			p.failWaiters(err)
 		}
@@ -258,8 +296,10 @@ func (p *Pool[C]) noteDial(conn C, err error) {
 		conn.Close()
 	default:
 		p.cfg.Stats.Connections.Add(1)
+		p.failures = 0
 		p.offer(conn)
 	}
+	return p.failures
 }
 
 func (p *Pool[C]) pause(d time.Duration) {
@@ -273,7 +313,7 @@ func (p *Pool[C]) pause(d time.Duration) {
 func (p *Pool[C]) tidy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	extra := len(p.idle) + len(p.lent) - p.cfg.Warm
+	extra := len(p.idle) + len(p.lent) - p.cfg.Warm()
 	p.idle = slices.DeleteFunc(p.idle, func(c idleConn[C]) bool {
 		needed := extra <= 0 || time.Since(c.since) < idleFor
 		if needed && p.ctx.Err() == nil && c.conn.Open() {
@@ -288,11 +328,15 @@ func (p *Pool[C]) tidy() {
 
 // The methods below need p.mu.
 
+func (p *Pool[C]) isStale(c idleConn[C]) bool {
+	return time.Since(c.since) >= StaleAfter || !c.since.After(p.suspended)
+}
+
 // grow starts the dials that are needed and allowed.
 func (p *Pool[C]) grow() {
 	for p.active && p.ctx.Err() == nil && p.dialers < p.cfg.Dialers {
 		size := len(p.idle) + len(p.lent) + p.dialers
-		needed := size < p.cfg.Warm || len(p.waiters) > p.dialers
+		needed := size < p.cfg.Warm() || len(p.waiters) > p.dialers
 		if !needed || size >= p.cfg.Max {
 			return
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-type conn struct{ closed atomic.Bool }
+type conn struct{ closed, dropped atomic.Bool }
 
 func (c *conn) Close()     { c.closed.Store(true) }
 func (c *conn) Open() bool { return !c.closed.Load() }
@@ -18,20 +18,30 @@ const handshake = 100 * time.Millisecond
 
 var errRefused = errors.New("refused")
 
+var errDropped = errors.New("dropped")
+
+func ping(c *conn, _ time.Duration) error {
+	if c.dropped.Load() {
+		return errDropped
+	}
+	return nil
+}
+
 type rig struct {
 	*Pool[*conn]
-	t      *testing.T
-	stats  Stats
-	dials  atomic.Int64
-	refuse atomic.Bool
+	t               *testing.T
+	stats           Stats
+	dials, refusals atomic.Int64
+	refuse          atomic.Bool
 }
 
 // withPool runs a test in virtual time, on a pool with two warm connections and at most five.
 func withPool(t *testing.T, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t}
-		r.Pool = New(t.Context(), Config[*conn]{Dialers: 1, Warm: 2, Max: 5, MaxWait: time.Minute, Stats: &r.stats, Dial: func() (*conn, error) {
+		r.Pool = New(t.Context(), Config[*conn]{Dialers: 1, Warm: func() int { return 2 }, Ping: ping, Max: 5, MaxWait: time.Minute, Stats: &r.stats, Dial: func() (*conn, error) {
 			if r.refuse.Load() {
+				r.refusals.Add(1)
 				return nil, errRefused
 			}
 			r.dials.Add(1)
@@ -150,6 +160,37 @@ func TestFailedDialFailsOnlyThoseWhoCannotBeServed(t *testing.T) {
 		r.get(time.Minute, errRefused)
 		r.refuse.Store(false)
 		r.want(2*tidyEvery, 2, 4)
+	})
+}
+
+func TestDroppedConnectionsCostOnePing(t *testing.T) {
+	for _, makeStale := range []func(*rig){
+		func(*rig) { time.Sleep(StaleAfter) },
+		func(r *rig) { r.Suspend(); r.Resume() },
+	} {
+		withPool(t, func(r *rig) {
+			for _, c := range []*conn{r.get(0, nil), r.get(0, nil)} {
+				c.dropped.Store(true)
+				r.Put(c)
+			}
+			r.Put(r.get(0, nil)) // one that has just answered gets no ping
+			makeStale(r)
+			r.get(time.Second, errDropped)
+			r.get(time.Second, nil)
+			r.want(time.Second, 2, 4)
+		})
+	}
+}
+
+func TestRefusedDialsBackOff(t *testing.T) {
+	withPool(t, func(r *rig) {
+		r.refuse.Store(true)
+		r.get(0, nil)
+		r.get(0, nil)
+		r.get(time.Minute, ErrTimeout)
+		if n := r.refusals.Load(); n < 60 || n > 84 {
+			t.Errorf("%d dials in a minute, want about one a second", n)
+		}
 	})
 }
 
