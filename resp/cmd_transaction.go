@@ -68,9 +68,7 @@ func multi(c *client, dst []byte, _ [][]byte) []byte {
 		return redcon.AppendError(dst, "ERR MULTI calls can not be nested")
 	}
 	c.tx = transaction{open: true, mem: buffers.Share{Of: &c.srv.buffers}}
-	for _, k := range c.watching.keys {
-		c.tx.bytes += len(k.key)
-	}
+	c.tx.bytes = c.watching.bytes
 	c.queuing.Store(1)
 	return redcon.AppendOK(dst)
 }
@@ -85,7 +83,8 @@ func discard(c *client, dst []byte, _ [][]byte) []byte {
 
 func (c *client) endTransaction() {
 	c.tx.mem.Hold(0)
-	c.tx, c.watching = transaction{}, watching{}
+	c.tx = transaction{}
+	c.watching.clear()
 	c.queuing.Store(0)
 }
 

@@ -130,7 +130,7 @@ func TestEachKindOfRefusalIsLoggedOnce(t *testing.T) {
 		{"raise=limits.max_key", [][]string{with("GET", long)}},
 		{"too many patterns", [][]string{with("PSUBSCRIBE", long)}},
 		{"at most 1024 arguments", [][]string{with("COMMAND DOCS", numbered("c", 2000)...)}},
-		{"at most 128 keys", [][]string{with("WATCH", numbered("k", 200)...)}},
+		{"at most 10000 keys", [][]string{with("WATCH", numbered("k", maxWatched+1)...)}},
 		{"at most 10000 commands", append([][]string{{"MULTI"}}, slices.Repeat([][]string{{"PING"}}, maxQueued+1)...)},
 		{"a member has at most", [][]string{with("SADD s", long)}},
 		{"from=script", [][]string{{"EVAL", "redis.pcall('hset', 'h', ARGV[1], 1)", "0", long}}},

@@ -95,7 +95,11 @@ func (c *client) restoreSession(session, queue []byte) error {
 	prefixes := in.List(maxPrefixes)
 	var watched []watchedKey
 	for range in.Number(maxWatched) {
-		watched = append(watched, watchedKey{uint8(in.Number(limiter.Namespaces - 1)), bytes.Clone(in.Field()), bytes.Clone(in.Field())})
+		keyDB, key, fingerprint := in.Number(limiter.Namespaces-1), in.Field(), in.Field()
+		if in.Bad || c.srv.svc.CheckKeys(key) != nil || len(fingerprint) > maxFingerprint {
+			return errSession
+		}
+		watched = append(watched, watchedKey{keyInDB{uint8(keyDB), string(key)}, string(fingerprint)})
 	}
 	receipts, ok := limiter.ReadReceipts(in.Rest)
 	if in.Bad || !ok || version != sessionVersion || protocol < 2 || new(tracking).collision(prefixes) != "" {
@@ -106,10 +110,9 @@ func (c *client) restoreSession(session, queue []byte) error {
 			return errSession
 		}
 	}
-	for _, k := range watched {
-		if c.srv.svc.CheckKeys(k.key) != nil || len(k.fingerprint) > maxFingerprint {
-			return errSession
-		}
+	c.watching.clear()
+	if err := c.watching.add(c.srv, watched); err != nil {
+		return err
 	}
 
 	c.proto.Store(uint32(protocol))
@@ -118,7 +121,6 @@ func (c *client) restoreSession(session, queue []byte) error {
 	c.name, c.libName, c.libVer = string(names[0]), string(names[1]), string(names[2])
 	c.mu.Unlock()
 	c.receipts = receipts
-	c.watching = watching{keys: watched}
 	c.track = tracking{}
 	for _, prefix := range prefixes {
 		c.track.prefixes = append(c.track.prefixes, bytes.Clone(prefix))

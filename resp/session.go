@@ -183,7 +183,7 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 }
 
 // maxLocalArgs bounds the commands that are neither calls nor subscriptions. Some of them, such as
-// COMMAND DOCS and WATCH, do much for each argument.
+// COMMAND DOCS, do much for each argument. WATCH has its own bound.
 const maxLocalArgs = 1024
 
 // exec handles one command. If the command needs the limiter, exec only gathers its call into the
@@ -205,7 +205,7 @@ func (c *client) exec(args [][]byte) {
 	switch {
 	case cmd.arity > 0 && len(args) != cmd.arity, len(args) < -cmd.arity:
 		c.reject(cmd, cmd.usageError())
-	case len(args) > maxLocalArgs && cmd.ask == nil && !cmd.pubsub:
+	case len(args) > maxLocalArgs && cmd.ask == nil && !cmd.pubsub && cmd.name != "watch":
 		c.reject(cmd, fmt.Sprintf("ERR '%s' command takes at most %d arguments", cmd.name, maxLocalArgs))
 	case !c.free && c.refused(cmd, args):
 	case c.subs.only && !cmd.pubsub && c.p() == 2:

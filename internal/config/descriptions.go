@@ -88,7 +88,7 @@ var descriptions = map[string]string{
 	"resp":               "Bounds on the connections of Redis clients.",
 	"resp.idle_timeout":  "Close connections that send nothing for this long, except those of subscribers and proxies. At least 1 s.",
 	"resp.max_arg_bytes": "Size of an argument: 64 bytes to `max_request_bytes`.",
-	"resp.max_args":      "Arguments of a command: 8 to 131,072. Server and connection commands and `WATCH` take at most 1,024.",
+	"resp.max_args":      "Arguments of a command: 8 to 131,072. Server and connection commands take at most 1,024, and `WATCH` 10,000 keys.",
 	"resp.max_buffers": "Buffers of all connections and Upstash requests: 1 MiB to 1 TiB, and at least twice the larger of `max_request_bytes` " +
 		"and `output_buffer`. Subscriptions may take half as much again.",
 	"resp.max_clients":        "Connections, up to 2^20. It is lowered to fit the limit on open files, as is `http.max_clients`. See docs/sizing.md.",

@@ -119,14 +119,21 @@ func (s *session) exchange(d *delivery, request []byte, deadline time.Time) erro
 	return err
 }
 
+// needsPrivate reports whether the session's state alone, such as its watched keys, is too large for RL.RUN.
+// Only then can it keep a connection: a batch on a shared one would make the kept state stale.
+func (s *session) needsPrivate() bool {
+	return len(s.state.queue) > maxSharedQueue || len(s.state.session) > link.MaxBatch
+}
+
 // releasePrivate returns the session's connection after a batch, unless the next batch needs it too.
 func (s *session) releasePrivate() {
 	switch {
 	case s.own.upstream == nil:
 	case s.own.node != s.home.Load():
 		s.own.discard()
-	case s.own.greeting.Linked() && len(s.state.queue) <= maxSharedQueue:
+	case s.own.greeting.Linked() && !s.needsPrivate():
 		s.own.giveBack()
+		s.state.session = slices.Clone(s.state.session) // frees the room of keys that are no longer watched
 	default:
 		s.own.node.private.Park(s.own.upstream)
 	}
