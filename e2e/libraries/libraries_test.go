@@ -28,6 +28,9 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 		{nodeWithLibraries(t), "node/libraries.mjs"}, {framework.NeedPython(t), "python_limits.py"},
 		{testenv.Program(t, "ruby"), "rack_attack.rb"}, {goDriver},
 		{testenv.Program(t, "python3-limits"), "python_limits.py"}, {testenv.Program(t, "python3-limits"), "python_flask.py"},
+		{testenv.Program(t, "python3-frameworks"), "python_dramatiq.py"},
+		{testenv.Program(t, "python3-frameworks"), "python_django.py"},
+		{testenv.Program(t, "python3-frameworks"), "python_fastapi.py"},
 		framework.JavaProgram(t, "../jvm/drivers", "Libraries"),
 	}
 	if out, err := exec.Command("go", "-C", "go", "build", "-o", goDriver).CombinedOutput(); err != nil {

@@ -20,14 +20,17 @@ func forEachDriver(t *testing.T, test func(t *testing.T, source string, start fu
 	goDriver := filepath.Join(t.TempDir(), "driver")
 	framework.MustRun(t, "go", "go", "build", "-o", goDriver)
 	for name, argv := range map[string][]string{
-		"node":    {nodeWithLibraries(t), "node/libraries.mjs"},
-		"glide":   {nodeWithLibraries(t), "node/glide.mjs"},
-		"limits2": {framework.NeedPython(t), "python_limits.py"},
-		"limits5": {testenv.Program(t, "python3-limits"), "python_limits.py"},
-		"flask":   {testenv.Program(t, "python3-limits"), "python_flask.py"},
-		"ruby":    {testenv.Program(t, "ruby"), "rack_attack.rb"},
-		"go":      {goDriver},
-		"java":    framework.JavaProgram(t, "../jvm/drivers", "Libraries"),
+		"node":     {nodeWithLibraries(t), "node/libraries.mjs"},
+		"glide":    {nodeWithLibraries(t), "node/glide.mjs"},
+		"limits2":  {framework.NeedPython(t), "python_limits.py"},
+		"limits5":  {testenv.Program(t, "python3-limits"), "python_limits.py"},
+		"flask":    {testenv.Program(t, "python3-limits"), "python_flask.py"},
+		"dramatiq": {testenv.Program(t, "python3-frameworks"), "python_dramatiq.py"},
+		"django":   {testenv.Program(t, "python3-frameworks"), "python_django.py"},
+		"fastapi":  {testenv.Program(t, "python3-frameworks"), "python_fastapi.py"},
+		"ruby":     {testenv.Program(t, "ruby"), "rack_attack.rb"},
+		"go":       {goDriver},
+		"java":     framework.JavaProgram(t, "../jvm/drivers", "Libraries"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := "redis-server"
