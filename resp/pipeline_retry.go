@@ -18,6 +18,8 @@ type batch struct {
 	more    bool        // a transaction, or a call with WAIT, is about to be gathered
 	filled  bool        // the last read filled its buffer
 	arrived func() bool // reports whether input waits in the socket; may be nil
+
+	loneExec bool // see wire.IsLoneExec
 }
 
 // note records the outcome of answered calls.

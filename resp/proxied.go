@@ -93,6 +93,7 @@ func (c *client) gatherRequest(q *link.Request, inGroup bool) {
 		Timeout: q.Timeout(),
 	}}
 	c.batch.changed = q.Flags&link.Piped != 0
+	c.batch.loneExec = wire.IsLoneExec(q.Commands) && q.Flags&link.Piped == 0
 	c.proxied.taken, c.proxied.outcome = c.runCommands(q.Commands)
 }
 

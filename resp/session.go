@@ -120,6 +120,7 @@ func (c *client) reset() {
 func (c *client) answer(b []byte) (n int, more bool, err error) {
 	c.stats.began = time.Since(c.srv.started)
 	c.slow, c.carried = 0, 0
+	c.batch.loneExec = wire.IsLoneExec(b)
 	defer c.turn.end()
 	for count := 0; c.quit == nil; count++ {
 		more = count == c.srv.cfg.MaxPipeline || n+c.carried > chunkSize
