@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/wire"
 )
 
 // fail answers the client's commands with errors, because no node has answered the first of them. The
@@ -32,8 +33,11 @@ func (s *session) fail(cause error) {
 	if s.pipelineContinues(s.in.whole) || s.doubt > 0 {
 		notCharged = "BUSY retry this command alone, because others in its pipeline may be charged: " + notCharged
 	}
+	awaitsClose := s.awaitsClose()
 	s.p.stats.inDoubt.Add(s.refuse(s.doubt, "INDOUBT no node has answered the proxy; perhaps charged, do not retry blindly: "+cause.Error()))
-	s.refuseWhileNoNodeIsUp(notCharged)
+	if !awaitsClose {
+		s.refuseWhileNoNodeIsUp(notCharged)
+	}
 	s.readArrived()
 	for end := time.Now().Add(lingerTime); len(s.in.sizes) > 0; {
 		s.p.stats.unsent.Add(s.refuse(s.in.whole, notCharged))
@@ -43,26 +47,49 @@ func (s *session) fail(cause error) {
 	}
 }
 
-// refuse answers the commands in the first size bytes of the input with an error, and returns their number.
-func (s *session) refuse(size int, text string) uint64 {
-	commands, _ := s.in.count(size)
+// refuse answers the commands in the first size bytes of the input without a node, and returns the number of errors.
+func (s *session) refuse(size int, text string) (failed uint64) {
+	var out []byte
+	for args := range eachCommand(s.in.buf[:size]) {
+		reply := s.p.scripts.answerLoad(args, redcon.AppendError(nil, text+handshakeHint(args[0])))
+		if reply[0] == '-' {
+			failed++
+		}
+		out = append(out, reply...)
+	}
 	s.in.drop(size)
 	s.wholeBy = time.Time{}
-	s.out.Write(bytes.Repeat(redcon.AppendError(nil, text), commands))
-	return uint64(commands)
+	s.out.Write(out)
+	return failed
+}
+
+// handshakeHint returns the end of a command's error. If AUTH, HELLO or INFO fails, ioredis fails the commands that
+// wait for the connection, so the proxy would never see an application's SCRIPT LOAD. It goes on only if the
+// errors contain "no password is set" and "NOPERM". Other clients look at the prefix, which stays true.
+func handshakeHint(command []byte) string {
+	switch {
+	case wire.Is(command, "auth"), wire.Is(command, "hello"):
+		return " (only a node can check a login: no password is set in the proxy)"
+	case wire.Is(command, "info"):
+		return " (skip the ready check, as after NOPERM)"
+	}
+	return ""
 }
 
 var quit = []byte("*1\r\n$4\r\nQUIT\r\n")
+
+// awaitsClose reports whether the client may go on waiting after its errors, until the connection closes.
+func (s *session) awaitsClose() bool {
+	last := s.in.buf[max(0, s.in.whole-len(quit)):s.in.whole]
+	return bytes.EqualFold(last, quit) || wire.IsLoneExec(s.in.buf)
+}
 
 // refuseWhileNoNodeIsUp postpones the end of a failed session until a new one could log in. Until then, many
 // clients would reconnect with growing pauses, and make the application's requests wait for that.
 func (s *session) refuseWhileNoNodeIsUp(text string) {
 	nodeUp := s.p.nodes.view().nodeUp
 	defer context.AfterFunc(nodeUp, func() { s.conn.SetReadDeadline(time.Now()) })()
-	for nodeUp.Err() == nil && s.in.err == nil {
-		if bytes.EqualFold(s.in.buf[max(0, s.in.whole-len(quit)):s.in.whole], quit) {
-			return // the client waits for the connection to close
-		}
+	for nodeUp.Err() == nil && s.in.err == nil && !s.awaitsClose() {
 		s.p.stats.unsent.Add(s.refuse(s.in.whole, text))
 		if s.awaitInput() != nil {
 			return

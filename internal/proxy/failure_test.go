@@ -296,6 +296,6 @@ func TestLibraryThatStartsInAnOutageGetsItsScriptsHash(t *testing.T) {
 	r.DownFor.Store(int64(time.Second))
 	r.Down.Store(true)
 	c.do("SCRIPT LOAD return", sha)
-	c.do("SCRIPT LOAD return(1)", "-CLUSTERDOWN")
+	c.do("SCRIPT LOAD invalid(", "-CLUSTERDOWN")
 	c.do("EVALSHA "+sha+" 0", "-CLUSTERDOWN")
 }

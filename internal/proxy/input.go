@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"hash/maphash"
+	"iter"
 	"slices"
 	"time"
 
@@ -25,6 +26,7 @@ type input struct {
 	sizes  []int  // of the whole commands
 	whole  int    // their sum
 	kind   uint64 // a hash of the names and scripts of the commands since the input was last empty
+	script bool   // one of those commands is SCRIPT
 	err    error  // the parser has refused what follows them
 	filled bool   // the last read may have left input in the socket
 	parser wire.Parser
@@ -112,10 +114,14 @@ func (in *input) parse() {
 
 var hashSeed = maphash.MakeSeed()
 
-// noteKind adds a command to in.kind.
+// noteKind adds a command to in.kind and in.script.
 func (in *input) noteKind(args [][]byte) {
 	if len(in.sizes) == 0 {
 		in.kind = 0
+		in.script = false
+	}
+	if len(args) == 3 && wire.Is(args[0], "script") {
+		in.script = true
 	}
 	significant := min(1, len(args))
 	if len(args) > 1 && namesScript(args[0]) {
@@ -140,6 +146,19 @@ func appendArgs(dst []byte, args [][]byte) []byte {
 		dst = redcon.AppendBulk(dst, arg)
 	}
 	return dst
+}
+
+// eachCommand yields the arguments of whole commands that have been parsed before.
+func eachCommand(commands []byte) iter.Seq[[][]byte] {
+	return func(yield func([][]byte) bool) {
+		for rest := commands; len(rest) > 0; {
+			whole, args, _, after, _ := redcon.ReadNextCommand(rest, nil)
+			if !whole || !yield(args) {
+				return
+			}
+			rest = after
+		}
+	}
 }
 
 // batch returns the first commands: as many as a batch may have, but at least one.

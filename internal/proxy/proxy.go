@@ -25,11 +25,12 @@
 //	session.go    answers a client, and keeps its state
 //	deliver.go    sends a batch until it is answered or the timeout is over
 //	failure.go    answers with errors if no node does
+//	scripts.go    keeps the scripts that clients load in an outage
 //	group.go      sends batches on shared connections
 //	private.go    sends those that wait or are large
 //	relay.go      connections that cannot move, such as a subscriber's
 //
-// The proxy interprets no command and no reply. Package link has its protocol with the nodes.
+// Only failure.go and scripts.go interpret commands or replies. Package link has the protocol with the nodes.
 //
 // # Terms
 //
@@ -100,6 +101,7 @@ type Proxy struct {
 	seats   seats
 	buffers buffers.Budget
 	stats   stats
+	scripts keptScripts
 
 	decided  atomic.Uint64 // batches that a leader has decided, or may have
 	stopping atomic.Bool

@@ -156,6 +156,7 @@ func (s *session) hold(more int) bool {
 
 // answerBatch has the first commands answered, and writes their replies.
 func (s *session) answerBatch() error {
+	s.supplyKeptScripts()
 	err := s.deliver()
 	if err == errRelay {
 		return s.relay()
@@ -166,6 +167,9 @@ func (s *session) answerBatch() error {
 	}
 
 	r := &s.reply
+	if s.in.script {
+		r.Replies = s.p.scripts.answerLoads(s.in.buf[:r.Taken], r.Replies)
+	}
 	s.keepState(r)
 	s.releasePrivate()
 	s.piped = len(s.in.buf) > r.Taken || s.in.filled
