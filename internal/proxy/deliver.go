@@ -100,7 +100,7 @@ func (s *session) deliver() error {
 	if s.refreshIfNeeded() {
 		now = time.Now()
 	}
-	s.overdue.start(&s.p.nodes.pace, overdueAfter, hurriedSweeps)
+	s.overdue.startForBatch(&s.p.nodes.pace)
 	defer s.overdue.stop()
 	lastFailures := 0
 	for pause := time.Duration(0); ; pause = min(max(2*pause, retryPause), retryPauseMax) {

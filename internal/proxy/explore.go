@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"limitd/internal/base/osutil"
@@ -10,12 +11,16 @@ import (
 )
 
 const (
-	// redialEvery is how often an address is dialled although its node is up. The old connections would go
-	// on working after a certificate has expired, or after a load balancer has got other nodes.
+	// redialEvery is how often one of the addresses is dialled although its node is up. The old connections
+	// would go on working after a certificate has expired, or after a load balancer has got other nodes.
 	redialEvery = 30 * time.Second
 	// searchAfter is the number of sweeps without a leader after which an address is dialled again, in case it is
 	// a load balancer with further nodes. For a busy proxy, that is a second.
 	searchAfter = 10
+	// lateAfter is by how much a probe must exceed its usual time to show that a node or this machine is overloaded.
+	lateAfter = 4 * time.Millisecond
+	// postponeFor is for how many sweeps that can postpone a dial. Each address adds up to as many again.
+	postponeFor = 10
 	// sampleEvery is how often an address is dialled while mustSample holds.
 	sampleEvery = 200 * time.Millisecond
 )
@@ -25,20 +30,28 @@ type dialRecord struct {
 	ended   time.Time
 	sweep   uint64        // in which it ended
 	backoff time.Duration // until the next, if the address has no working node
-	redial  time.Duration // until the next in any case
+	redial  bool          // the next is due, although the address works
 	tries   int           // since the address last had a working node
 }
 
 // explore dials an address when that is due, to learn which node it leads to.
 func (ns *nodes) explore(ctx context.Context, a *address) {
+	postponed, mayPostpone := 0, postponeFor+rand.N(postponeFor)
 	for ctx.Err() == nil {
 		ns.mu.Lock()
 		if a.works() {
 			a.dial.tries = 0
 		}
 		due := ns.dialIsDue(a)
+		canWait := !a.dial.ended.IsZero() && postponed < mayPostpone && !ns.crowded.within(crowdedFor)
 		ns.mu.Unlock()
-		if due {
+		switch {
+		case !due:
+			postponed = 0
+		case canWait && ns.probesAreLate():
+			postponed++
+		default:
+			postponed = 0
 			up, err := dial(ctx, a, ns.self, false)
 			ns.noteDial(a, up, osutil.Cause(err)) // without the port of this attempt
 		}
@@ -49,20 +62,73 @@ func (ns *nodes) explore(ctx context.Context, a *address) {
 	}
 }
 
+// probesAreLate waits briefly, and reports whether a node that is up has yet to answer the present sweep.
+//
+// A TLS handshake costs as much as twenty probes. If thousands of proxies made theirs regardless, the calls
+// would slow down until the proxies gave the nodes up, and dialled them all again.
+func (ns *nodes) probesAreLate() bool {
+	ns.mu.Lock()
+	swept := ns.swept
+	ns.mu.Unlock()
+	for {
+		ns.mu.Lock()
+		late, pending := false, false
+		for _, n := range ns.byKey {
+			switch {
+			case n.err != nil:
+			case n.heard.Before(swept):
+				pending = true
+				late = late || time.Since(swept) > n.quickest+lateAfter
+			default:
+				late = late || n.answered.Sub(swept) > n.quickest+lateAfter
+			}
+		}
+		ns.mu.Unlock()
+		if late || !pending {
+			return late
+		}
+		time.Sleep(lateAfter / 2)
+	}
+}
+
+// planRedial makes the oldest address due, once in redialEvery. It needs ns.mu.
+func (ns *nodes) planRedial() {
+	if time.Since(ns.redialed) < ns.redialEvery {
+		return
+	}
+	var oldest *address
+	for _, a := range ns.addresses {
+		if oldest == nil || a.dial.ended.Before(oldest.dial.ended) {
+			oldest = a
+		}
+	}
+	if oldest != nil {
+		oldest.dial.redial = true
+		ns.redialed = time.Now()
+	}
+}
+
 func (a *address) works() bool { return a.err == nil && a.last.answers() }
 
 // dialIsDue needs ns.mu.
 func (ns *nodes) dialIsDue(a *address) bool {
 	since := time.Since(a.dial.ended)
 	switch {
-	case since >= a.dial.redial:
+	case a.dial.ended.IsZero(), a.dial.redial:
 		return true
+	case a.last != nil && a.last.err == errSilent:
+		// Either the link has been dropped, or the node is slow and a handshake would make that worse.
+		patience := dialTimeout
+		if len(ns.view().led) == 0 {
+			patience = 2 * defaultSilence
+		}
+		return since >= a.dial.backoff && a.last.mute >= patience
 	case !a.works():
 		return since >= a.dial.backoff
 	case ns.mustSample(a):
 		return since >= sampleEvery
 	}
-	return ns.view().leader == nil && ns.pace.sweeps.Load()-max(a.dial.sweep, ns.leaderSeen) >= searchAfter
+	return ns.view().leader == nil && ns.sweeps-max(a.dial.sweep, ns.leaderSeen) >= searchAfter
 }
 
 // mustSample reports whether the proxy is about to leave its history, and the address may be a load
@@ -81,8 +147,13 @@ func (ns *nodes) noteDial(a *address, up *upstream, err error) {
 	case a.last.answers():
 		ns.cfg.Log.Info("node accepts connections again", "node", a.addr)
 	}
+	if a.works() && (err != nil || up.greeting.History != a.last.status.History) {
+		for _, other := range ns.addresses { // they may have the same certificate or load balancer
+			other.dial.redial = other.works()
+		}
+	}
 	tries := a.dial.tries + 1
-	a.dial = dialRecord{ended: time.Now(), sweep: ns.pace.sweeps.Load(), backoff: pool.Backoff(tries), redial: jitter(ns.redialEvery), tries: tries}
+	a.dial = dialRecord{ended: time.Now(), sweep: ns.sweeps, backoff: pool.Backoff(tries), tries: tries}
 	a.err = err
 	if err == nil {
 		a.dial.backoff = max(a.dial.backoff, defaultSilence) // the first probe has yet to be answered

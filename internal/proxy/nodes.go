@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	mathrand "math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,12 +47,15 @@ type node struct {
 	groups          groups
 
 	// These are guarded by nodes.mu.
-	status  link.Status // its last answer
-	err     error       // of the last probe; nil while the node is up
-	heard   time.Time   // when the last probe that it has answered was sent
-	doubted time.Time   // when the first probe was sent that it has failed since
-	wasLed  bool        // it has known a leader, so its table is loaded
-	dialed  time.Time   // when an address last led to it
+	status   link.Status   // its last answer
+	err      error         // of the last probe; nil while the node is up
+	heard    time.Time     // when the last probe that it has answered was sent
+	answered time.Time     // when that answer came
+	quickest time.Duration // of all its answers
+	doubted  time.Time     // when the first probe was sent that it has failed since
+	mute     time.Duration // for how long its link had owed an answer at the end of the last probe
+	wasLed   bool          // it has known a leader, so its table is loaded
+	dialed   time.Time     // when an address last led to it
 }
 
 // nodeKey names the node that has answered on a connection. Older releases can only be known by their address.
@@ -66,6 +70,12 @@ func (n *node) answers() bool { return n != nil && (n.err == nil || n.err == err
 func (n *node) giveUp() {
 	n.shared.Suspend()
 	n.private.Suspend()
+	n.tidy()
+}
+
+func (n *node) tidy() {
+	n.shared.Tidy()
+	n.private.Tidy()
 }
 
 // nodes watches the nodes of the cluster.
@@ -91,6 +101,9 @@ type nodes struct {
 	addresses    map[string]*address
 	byKey        map[string]*node
 	history      chooser
+	sweeps       uint64             // so far
+	swept        time.Time          // when the last began
+	redialed     time.Time          // see planRedial
 	leaderSince  time.Time          // when the current view's leader was first seen to lead
 	leaderSeen   uint64             // the sweep in which a view with a leader was last replaced
 	resolved     time.Time          // the last lookup; only run writes it
@@ -112,6 +125,7 @@ func newNodes(cfg *Config, targets []client.Target, seats *seats) *nodes {
 	}
 	ns.pace.hurried = make(chan struct{}, 1)
 	rand.Read(ns.self.ID[:])
+	ns.redialed = time.Now().Add(-mathrand.N(redialEvery))
 	ns.self.Front = cfg.Front
 	ns.names = resolve.Resolver{Lookup: cfg.Lookup, Log: cfg.Log}
 	first := &view{outage: time.Now(), err: errNotProbed, outdated: make(chan struct{})}
@@ -149,13 +163,12 @@ func (ns *nodes) add(a *address, up *upstream) *node {
 	n.groups = groups{made: time.Now(), open: map[groupKey]*group{}}
 	dial := func() (*upstream, error) { return ns.dialNode(ctx, n, false) }
 	dialInTurn := func() (*upstream, error) { return ns.dialNode(ctx, n, true) }
-	ping := func(up *upstream, left time.Duration) error { return up.ping(min(left, ns.cfg.silence)) }
-	shared := pool.Config[*upstream]{Dial: dial, Ping: ping, Dialers: 1, Max: ns.cfg.MaxShared, MaxWait: borrowTimeout, Stats: &ns.poolStats}
+	shared := pool.Config[*upstream]{Dial: dial, PingTimeout: ns.cfg.silence, Dialers: 1, Max: ns.cfg.MaxShared, MaxWait: borrowTimeout, Stats: &ns.poolStats}
 	if up.greeting.Linked() {
 		shared.Warm = ns.warm
 	}
 	n.shared = pool.New(ctx, shared)
-	n.private = pool.New(ctx, pool.Config[*upstream]{Dial: dialInTurn, Ping: ping, Dialers: privateDialers, Max: ns.cfg.MaxClients, LongLoans: true, MaxWait: borrowTimeout, Stats: &ns.poolStats})
+	n.private = pool.New(ctx, pool.Config[*upstream]{Dial: dialInTurn, PingTimeout: ns.cfg.silence, Dialers: privateDialers, Max: ns.cfg.MaxClients, LongLoans: true, MaxWait: borrowTimeout, Stats: &ns.poolStats})
 	ns.byKey[n.key] = n
 	go ns.watch(ctx, n, up)
 	return n
@@ -213,7 +226,7 @@ func (ns *nodes) forgetNodes() {
 }
 
 // note records the result of a probe that was sent at a time.
-func (ns *nodes) note(n *node, sent time.Time, status link.Status, err error) {
+func (ns *nodes) note(n *node, sent time.Time, mute time.Duration, status link.Status, err error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	if err != nil {
@@ -232,9 +245,11 @@ func (ns *nodes) note(n *node, sent time.Time, status link.Status, err error) {
 	changed := healthChanged || status != n.status
 	if n.err == nil && err != nil {
 		n.doubted = sent
-		signal(n.via.Load().wake)
-		ns.pace.hurry()
 	}
+	if healthChanged || err == errSilent {
+		signal(n.via.Load().wake)
+	}
+	n.mute = mute
 	n.status, n.err = status, err
 	n.wasLed = n.wasLed || status.Role != link.Leaderless
 	if changed {
@@ -242,7 +257,11 @@ func (ns *nodes) note(n *node, sent time.Time, status link.Status, err error) {
 	}
 	switch {
 	case err == nil:
-		n.heard = sent
+		n.heard, n.answered = sent, time.Now()
+		n.shared.NodeAnswered(sent)
+		n.private.NodeAnswered(sent)
+		took := n.answered.Sub(sent)
+		n.quickest = min(took, cmp.Or(n.quickest, took))
 		if !ns.history.serves(status.History) { // subscribers and waiting calls must leave it too
 			n.private.Suspend()
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/internal/base/osutil"
+	"limitd/internal/proxy/pool"
 )
 
 // A cluster may have thousands of proxies, so what one costs the nodes must follow its calls. The proxy
@@ -20,9 +21,10 @@ const (
 
 	// overdueAfter is how long a batch takes before it asks for sweeps.
 	overdueAfter = 50 * time.Millisecond
-	// waitingSweeps is how often a batch asks for one if it waits by its nature. Only a probe can tell
-	// that its node has hung.
-	waitingSweeps = 500 * time.Millisecond
+	// patientSweeps is how often a batch asks for one if it waits by its nature, because only a probe can tell
+	// that its node has hung. It also applies to a batch whose connection has just been pinged. If each of
+	// those asked sooner, a large fleet would answer a slow moment with enough probes to make it last.
+	patientSweeps = 400 * time.Millisecond
 
 	// freshFor is how long after a call's sweep the view is good enough to fail a call by.
 	freshFor = time.Second
@@ -33,8 +35,8 @@ const (
 // pace says when the next sweep is due.
 type pace struct {
 	hurried chan struct{}
-	sweeps  atomic.Uint64 // so far
-	called  stamp         // when a call last asked for one
+	batch   stamp // when the last batch began
+	called  stamp // when a call last asked for one
 
 	refresh sync.Mutex // is held by the call that waits for a fresh view
 }
@@ -80,7 +82,9 @@ func (ns *nodes) keepSweeping(ctx context.Context) {
 func (ns *nodes) sweep() time.Duration {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	ns.pace.sweeps.Add(1)
+	ns.sweeps++
+	ns.swept = time.Now()
+	ns.planRedial()
 	signal(ns.resolveNow)
 	for _, n := range ns.byKey {
 		signal(n.wake)
@@ -168,6 +172,16 @@ type alarm struct {
 	mu    sync.Mutex
 	timer *time.Timer
 	every time.Duration // 0: stopped
+}
+
+// startForBatch starts the alarm of a new batch.
+func (a *alarm) startForBatch(p *pace) {
+	if p.batch.within(pool.StaleAfter) {
+		a.start(p, overdueAfter, hurriedSweeps)
+	} else {
+		a.start(p, patientSweeps, patientSweeps)
+	}
+	p.batch.set()
 }
 
 func (a *alarm) start(p *pace, after, every time.Duration) {

@@ -49,7 +49,7 @@ func TestQuietProxyHasTwoConnectionsUntilCallsOverlap(t *testing.T) {
 	r.eventually("the batch is under way", func() bool { return r.nodes[0].batches.Load() == 2 })
 	second.do("PING", "+PONG")
 	r.Disk.Unlock()
-	r.eventually("it prepares for a failover", open(1+warmConnections))
+	r.await("it prepares for a failover", func(*view) bool { return open(1 + warmConnections)() })
 }
 
 func TestQuietProxyLeavesANodeThatHangs(t *testing.T) {
@@ -73,7 +73,7 @@ func TestWaitingCallLeavesANodeThatHangs(t *testing.T) {
 	c.do("RL.TAKE k 1/50s", "* :1")
 	c.send("RL.TAKE k 1/50s WAIT 60s")
 	r.eventually("it waits", func() bool { return r.nodes[0].batches.Load() >= 3 })
-	time.Sleep(waitingSweeps) // so that the sweeps of its start are over
+	time.Sleep(patientSweeps) // so that the sweeps of its start are over
 	r.nodes[0].silent.Store(true)
 	r.eventually("it moves", func() bool { return r.nodes[1].batches.Load() > 0 })
 }

@@ -192,7 +192,7 @@ func runAlone(part *link.Part, deadline time.Time) []byte {
 func (s *session) awaitReply(d *delivery) error {
 	up, began := s.own.upstream, s.own.used
 	up.conn.SetDeadline(time.Time{})
-	s.overdue.start(&s.p.nodes.pace, waitingSweeps, waitingSweeps)
+	s.overdue.start(&s.p.nodes.pace, patientSweeps, patientSweeps)
 	defer s.overdue.start(&s.p.nodes.pace, overdueAfter, hurriedSweeps)
 	var early []byte // what the client sends meanwhile
 	gone := make(chan bool, 1)

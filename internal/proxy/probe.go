@@ -10,8 +10,10 @@ import (
 )
 
 const (
-	// rosterEvery is how often a probe tells the node which sessions still use it.
+	// rosterEvery is how often at most a probe tells the node which sessions still use it, and its pools are tidied.
 	rosterEvery = time.Second
+	// lateAnswer is how long a connection of a pool is kept for the answer to its ping.
+	lateAnswer = 10 * time.Second
 	// defaultSilence is how long a node may leave a probe unanswered. It equals the default of raft.silence_timeout.
 	defaultSilence = 300 * time.Millisecond
 )
@@ -33,9 +35,12 @@ func (ns *nodes) watch(ctx context.Context, n *node, up *upstream) {
 				roster, rostered = ns.seats.roster(n), sent
 			}
 			status, killed, err = up.probe(ns.self, roster, ns.cfg.silence)
+			if err == nil && roster != nil {
+				n.tidy()
+			}
 		}
 		if ctx.Err() == nil {
-			ns.note(n, sent, status, err)
+			ns.note(n, sent, time.Since(up.asked), status, err)
 			ns.seats.disconnect(n, killed)
 		}
 		select {
@@ -59,14 +64,15 @@ func (u *upstream) probe(self link.Proxy, roster link.Roster, silence time.Durat
 	if u.greeting.Linked() {
 		request = link.AppendLink(nil, self, roster)
 	}
+	u.asked = time.Now()
 	u.send(request, time.Now().Add(dialTimeout))
 	return u.awaitStatus(silence)
 }
 
-// ping returns an error unless the node answers on an idle connection of a pool.
-func (u *upstream) ping(silence time.Duration) error {
-	u.send([]byte(link.Probe), time.Now().Add(dialTimeout))
-	_, _, err := u.awaitStatus(silence)
+// Ping implements pool.Conn.
+func (u *upstream) Ping() error {
+	u.send([]byte(link.Probe), time.Now().Add(lateAnswer))
+	_, _, err := u.in.Status()
 	if _, refused := err.(link.ErrorReply); refused { // its last borrower has left a transaction open
 		return nil
 	}

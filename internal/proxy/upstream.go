@@ -24,6 +24,7 @@ type upstream struct {
 	in     *link.Reader
 
 	greeting   link.Status // the answer to its first probe, which says whose connection it is
+	asked      time.Time   // when the last probe was sent
 	unanswered bool        // the answer to a probe is overdue
 }
 

@@ -237,7 +237,7 @@ func (ns *nodes) survey() (s survey) {
 // noteChanges logs how a view differs from the one before, and reacts to a new leader.
 func (ns *nodes) noteChanges(old, v *view, thawed bool) {
 	if old.leader != nil {
-		ns.leaderSeen = ns.pace.sweeps.Load()
+		ns.leaderSeen = ns.sweeps
 	}
 	usable := v.forNewSessions().led
 	if len(usable) == 0 && len(old.forNewSessions().led) > 0 && !thawed {
@@ -253,11 +253,13 @@ func (ns *nodes) noteChanges(old, v *view, thawed bool) {
 	ns.cannotResend = cannotResend || (ns.cannotResend && len(usable) == 0)
 }
 
-// noteLeader has all nodes probed at once, to learn whether the former leader knows of the new one.
+// noteLeader has the former leader probed at once, to learn whether it knows of the new one.
 func (ns *nodes) noteLeader(leader *node) {
 	ns.cfg.Log.Info("found the leader", "node", leader.addr(), "id", leader.status.Node, "term", leader.status.Term)
 	ns.leaderSince = time.Now()
 	for _, n := range ns.byKey {
-		signal(n.wake)
+		if n != leader && n.status.Role == link.Leader {
+			signal(n.wake)
+		}
 	}
 }

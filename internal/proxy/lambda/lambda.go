@@ -6,8 +6,7 @@
 //
 // The proxy cannot know what happened while it was frozen, which matters in an outage:
 //
-//   - After each freeze of a second or more, a call waits for a leader again, instead of failing at
-//     once.
+//   - After each freeze of a second or more, a call waits for one sweep before it fails.
 //   - Only running time counts towards a move to another cluster. So after a recovery or restore,
 //     the first call of each environment can fail. To use an unrelated cluster, change LIMITD_ADDR.
 package lambda

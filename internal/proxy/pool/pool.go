@@ -25,10 +25,6 @@ const (
 	// CheckAfter is the pause after which a connection is checked before it is lent. A request that is
 	// written to a closed one would be in doubt, although no node has seen it.
 	CheckAfter = 100 * time.Millisecond
-	tidyEvery  = 5 * time.Second
-	// StaleAfter is the pause after which a connection must also answer a ping. A NAT may have dropped it
-	// without telling either end, and a request would then wait for its whole timeout.
-	StaleAfter = time.Second
 )
 
 // Backoff returns the pause after so many failed dials in a row. It doubles from 100 ms to 1 s, less some jitter.
@@ -40,28 +36,32 @@ func Backoff(failures int) time.Duration {
 // Errors of [Pool.Get], besides those of Config.Dial.
 var (
 	ErrTimeout   = errors.New("no connection to the node became free in time")
+	ErrSilent    = errors.New("the node does not answer on an idle connection")
+	ErrClosed    = errors.New("the node has closed the idle connections")
 	ErrSuspended = errors.New("the node has been given up")
 )
 
-// Conn is a connection. Its methods must not block.
+// Conn is a connection. Only Ping may block.
 type Conn interface {
 	comparable
 	Close()
 	// Open reports whether an idle connection is still open, as far as this machine knows.
 	Open() bool
+	// Ping makes a round trip, or fails in a bounded time.
+	Ping() error
 }
 
 // Config configures a pool.
 type Config[C Conn] struct {
 	Dial    func() (C, error)
-	Ping    func(conn C, within time.Duration) error
 	Dialers int        // how many dials may run at once
 	Warm    func() int // connections that are kept open; nil: none
 	Max     int        // connections in all
 	// LongLoans says that a borrower may keep a connection for good, so nobody can count on its return.
-	LongLoans bool
-	MaxWait   time.Duration // for a connection, however late the borrower's deadline is
-	Stats     *Stats
+	LongLoans   bool
+	MaxWait     time.Duration // for a connection, however late the borrower's deadline is
+	PingTimeout time.Duration // for which a borrower waits for a ping
+	Stats       *Stats
 }
 
 // Stats are sums over the pools that share them.
@@ -85,7 +85,8 @@ type Pool[C Conn] struct {
 	dialErr  error         // set during the pause after a failed dial
 	failures int           // of dials, in a row
 
-	suspended time.Time // last; a connection that was idle then is stale
+	overdue   map[C]time.Time // lent connections that have yet to answer a ping, and when that was sent
+	suspended time.Time       // last; a connection that was idle then is stale
 }
 
 type idleConn[C Conn] struct {
@@ -109,15 +110,11 @@ func New[C Conn](ctx context.Context, cfg Config[C]) *Pool[C] {
 	if cfg.Warm == nil {
 		cfg.Warm = func() int { return 0 }
 	}
-	p := &Pool[C]{cfg: cfg, ctx: ctx, lent: map[C]bool{}}
-	go func() {
-		for ctx.Err() == nil {
-			p.pause(tidyEvery)
-			p.tidy()
-		}
+	p := &Pool[C]{cfg: cfg, ctx: ctx, lent: map[C]bool{}, overdue: map[C]time.Time{}}
+	context.AfterFunc(ctx, func() {
 		p.Suspend()
-		p.tidy()
-	}()
+		p.Tidy()
+	})
 	return p
 }
 
@@ -189,23 +186,6 @@ func (p *Pool[C]) Get(deadline time.Time) (C, error) {
 	return got.conn, got.err
 }
 
-// verify pings a borrowed connection. If that fails, the other stale ones have probably gone the same way.
-func (p *Pool[C]) verify(conn C, deadline time.Time) (none C, _ error) {
-	err := p.cfg.Ping(conn, time.Until(deadline))
-	if err == nil {
-		return conn, nil
-	}
-	p.Discard(conn)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for len(p.idle) > 0 && p.isStale(p.idle[0]) {
-		p.close(p.idle[0].conn)
-		p.idle = p.idle[1:]
-	}
-	p.grow()
-	return none, err
-}
-
 func (p *Pool[C]) lendOrQueue(deadline time.Time) (loan[C], *waiter[C]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -220,6 +200,9 @@ func (p *Pool[C]) lendOrQueue(deadline time.Time) (loan[C], *waiter[C]) {
 			return loan[C]{conn: last.conn, stale: p.isStale(last)}, nil
 		}
 		p.close(last.conn)
+		if len(p.idle) == 0 && p.isStale(last) { // the node has probably stopped, and another needs no handshake
+			return loan[C]{err: ErrClosed}, nil
+		}
 	}
 	if p.dialErr != nil && !p.expectsReturn() {
 		return loan[C]{err: p.dialErr}, nil
@@ -277,7 +260,7 @@ func (p *Pool[C]) dial() {
 	defer p.mu.Unlock()
 	p.dialers--
 	p.dialErr = nil
-	if err == nil || len(p.waiters) > 0 { // otherwise tidy tries again
+	if err == nil || len(p.waiters) > 0 { // otherwise Tidy tries again
 		p.grow()
 	}
 }
@@ -309,8 +292,9 @@ func (p *Pool[C]) pause(d time.Duration) {
 	}
 }
 
-// tidy closes the idle connections that are broken or no longer needed, and replaces the warm ones.
-func (p *Pool[C]) tidy() {
+// Tidy closes the idle connections that are broken or no longer needed, and replaces the warm ones.
+// The owner calls it every few seconds.
+func (p *Pool[C]) Tidy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	extra := len(p.idle) + len(p.lent) - p.cfg.Warm()
@@ -328,13 +312,9 @@ func (p *Pool[C]) tidy() {
 
 // The methods below need p.mu.
 
-func (p *Pool[C]) isStale(c idleConn[C]) bool {
-	return time.Since(c.since) >= StaleAfter || !c.since.After(p.suspended)
-}
-
 // grow starts the dials that are needed and allowed.
 func (p *Pool[C]) grow() {
-	for p.active && p.ctx.Err() == nil && p.dialers < p.cfg.Dialers {
+	for p.active && p.ctx.Err() == nil && p.dialers < p.cfg.Dialers && len(p.overdue) == 0 {
 		size := len(p.idle) + len(p.lent) + p.dialers
 		needed := size < p.cfg.Warm() || len(p.waiters) > p.dialers
 		if !needed || size >= p.cfg.Max {
@@ -359,6 +339,7 @@ func (p *Pool[C]) offer(conn C) {
 // endLoan returns false if Suspend has already closed the connection.
 func (p *Pool[C]) endLoan(conn C) bool {
 	_, ok := p.lent[conn]
+	delete(p.overdue, conn)
 	delete(p.lent, conn)
 	return ok
 }

@@ -9,20 +9,24 @@ import (
 	"time"
 )
 
-type conn struct{ closed, dropped atomic.Bool }
+type conn struct{ closed, silent atomic.Bool }
 
 func (c *conn) Close()     { c.closed.Store(true) }
 func (c *conn) Open() bool { return !c.closed.Load() }
 
-const handshake = 100 * time.Millisecond
+const (
+	handshake = 100 * time.Millisecond
+	tidyEvery = 5 * time.Second
+)
 
 var errRefused = errors.New("refused")
 
-var errDropped = errors.New("dropped")
-
-func ping(c *conn, _ time.Duration) error {
-	if c.dropped.Load() {
-		return errDropped
+func (c *conn) Ping() error {
+	if c.silent.Load() {
+		time.Sleep(5 * time.Second)
+	}
+	if c.silent.Load() {
+		return ErrSilent
 	}
 	return nil
 }
@@ -39,7 +43,7 @@ type rig struct {
 func withPool(t *testing.T, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t}
-		r.Pool = New(t.Context(), Config[*conn]{Dialers: 1, Warm: func() int { return 2 }, Ping: ping, Max: 5, MaxWait: time.Minute, Stats: &r.stats, Dial: func() (*conn, error) {
+		r.Pool = New(t.Context(), Config[*conn]{Dialers: 1, Warm: func() int { return 2 }, PingTimeout: handshake, Max: 5, MaxWait: time.Minute, Stats: &r.stats, Dial: func() (*conn, error) {
 			if r.refuse.Load() {
 				r.refusals.Add(1)
 				return nil, errRefused
@@ -49,6 +53,12 @@ func withPool(t *testing.T, test func(*rig)) {
 			return new(conn), nil
 		}})
 		t.Cleanup(func() { r.want(time.Second, 0, r.dials.Load()) })
+		go func() {
+			for t.Context().Err() == nil {
+				r.pause(tidyEvery)
+				r.Tidy()
+			}
+		}()
 		r.Resume()
 		r.want(time.Second, 2, 2)
 		test(r)
@@ -141,7 +151,7 @@ func TestSuspendClosesOnlyBusyConnections(t *testing.T) {
 		r.get(time.Second, ErrSuspended)
 		r.want(time.Hour, 1, 2)
 		r.Resume()
-		if busy.Open() || !r.get(0, nil).Open() {
+		if busy.Open() || !r.get(time.Second, nil).Open() {
 			r.t.Error("the wrong connection was closed")
 		}
 		r.want(time.Second, 2, 3)
@@ -170,16 +180,45 @@ func TestDroppedConnectionsCostOnePing(t *testing.T) {
 	} {
 		withPool(t, func(r *rig) {
 			for _, c := range []*conn{r.get(0, nil), r.get(0, nil)} {
-				c.dropped.Store(true)
+				c.silent.Store(true)
 				r.Put(c)
 			}
 			r.Put(r.get(0, nil)) // one that has just answered gets no ping
 			makeStale(r)
-			r.get(time.Second, errDropped)
+			r.get(time.Second, ErrSilent)
+			r.NodeAnswered(time.Now())
 			r.get(time.Second, nil)
-			r.want(time.Second, 2, 4)
+			r.want(time.Minute, 2, 4)
 		})
 	}
+}
+
+func TestLateAnswerSavesAHandshake(t *testing.T) {
+	withPool(t, func(r *rig) {
+		r.get(0, nil)
+		slow := r.get(0, nil)
+		slow.silent.Store(true)
+		r.Put(slow)
+		time.Sleep(StaleAfter)
+		r.get(time.Second, ErrSilent)
+		slow.silent.Store(false)
+		r.get(time.Minute, nil)
+		r.want(time.Minute, 2, 2)
+	})
+}
+
+func TestNodeThatStoppedUnnoticedGetsNoDial(t *testing.T) {
+	withPool(t, func(r *rig) {
+		for _, c := range []*conn{r.get(0, nil), r.get(0, nil)} {
+			r.Put(c)
+			c.Close()
+		}
+		time.Sleep(StaleAfter)
+		r.get(time.Second, ErrClosed)
+		r.want(time.Second, 0, 2)
+		r.get(time.Second, nil)
+		r.want(time.Second, 2, 4)
+	})
 }
 
 func TestRefusedDialsBackOff(t *testing.T) {
