@@ -40,7 +40,8 @@ type env struct {
 	scale               float64
 	joins               []joined   // once they were measured
 	killed              *failovers // likewise
-	killErr             error
+	idle                *idleRun   // likewise
+	killErr, idleErr    error
 	brief               bool
 	dir                 string
 	origin              string              // the commit and the machine

@@ -15,6 +15,8 @@ type topic struct{ title, prefixes, intro string }
 
 var topics = []topic{
 	{"The proxy", "proxy-script- proxy-fleet proxy-latency-", "Both sides run the GCRA script. Redis has no persistence. Durable Redis syncs each write and waits for a\nreplica. A side's CPU time includes its proxies."},
+	{"An idle proxy", "proxy-idle-", "These are the costs of one proxy with TLS that gets no calls."},
+	{"The proxy in a failover", "proxy-pause-", ""},
 	{"The proxy's capacity", "proxy-", ""},
 	{"Against Redis", "connections- async-", "limitd is called without its proxy, and serves `CL.THROTTLE` or the script."},
 	{"Against redis-cell", "cell-", "Both sides serve `CL.THROTTLE`. limitd is called at its leader, and Redis has no persistence."},

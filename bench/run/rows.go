@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // row is one measurement by the name that -rows knows it by.
@@ -65,6 +66,12 @@ var serverRows = []row{
 	{"proxy-latency-async", false, asyncScript.proxied().at(2000).againstBaseline},
 	{"proxy-ceiling", false, proxyCeiling},
 	{"proxy-memory", false, proxyMemory},
+	{"proxy-idle-node", false, idleNodeCPU},
+	{"proxy-idle-survivor", false, idleSurvivorCPU},
+	{"proxy-idle-own", false, idleOwnCPU},
+	{"proxy-idle-connections", false, idleLinks},
+	{"proxy-pause-killed", false, addedPause("is killed", syscall.SIGKILL)},
+	{"proxy-pause-silent", false, addedPause("hangs", syscall.SIGSTOP)},
 	{"shards-scaling", false, shardScaling},
 	{"shards-cpu-pipelined", false, shardCPU("pipelined", shardPipelines)},
 	{"shards-cpu-callers", false, shardCPU(callerCount(shardCallers.Conns), shardCallers)},

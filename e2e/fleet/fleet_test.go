@@ -31,7 +31,7 @@ func TestFleet(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.failOneAtATime(t, all, *rate)
+	c.failOneAtATime(t, all, *rate, func() {})
 }
 
 // lastRelease returns the binary that -from names.
@@ -46,14 +46,18 @@ func lastRelease(t *testing.T) string {
 	return old
 }
 
-// failOneAtATime checks that the clients see only a pause in each fault of a single node.
-func (c secureCluster) failOneAtATime(t *testing.T, all []*client, perSecond int) {
+// failOneAtATime checks that the clients see only a pause in each fault of a single node. It calls
+// returned whenever a node is back.
+func (c secureCluster) failOneAtATime(t *testing.T, all []*client, perSecond int, returned func()) {
 	load, stop := startLoad(t, all, perSecond)
 	defer stop()
 	phase := func(name string, fault func()) {
 		fault()
 		time.Sleep(*settle)
 		calls := load.report(t, name)
+		if len(calls) < perSecond {
+			t.FailNow() // most clients have ended with an error
+		}
 		timing.Machine().CheckLatency(t, "calls during "+name, timing.Bound{Over: time.Second}, calls...)
 	}
 
@@ -64,6 +68,7 @@ func (c secureCluster) failOneAtATime(t *testing.T, all []*client, perSecond int
 			nd.Terminate()
 			c.StartAll()
 			c.operate("wait")
+			returned()
 		}
 	})
 	phase("the kill", func() {
@@ -71,6 +76,7 @@ func (c secureCluster) failOneAtATime(t *testing.T, all []*client, perSecond int
 		time.Sleep(*settle)
 		c.StartAll()
 		c.operate("wait")
+		returned()
 	})
 	phase("the hang", func() {
 		leader := c.Leader().Cmd.Process
@@ -79,6 +85,7 @@ func (c secureCluster) failOneAtATime(t *testing.T, all []*client, perSecond int
 		leader.Signal(syscall.SIGCONT)
 		c.AwaitAllReady()
 		c.operate("wait")
+		returned()
 	})
 	phase("the transfer", func() { c.operate("transfer", c.Others(c.Leader())[0].ID) })
 	stop()
@@ -169,8 +176,8 @@ func TestConnectionPerRequest(t *testing.T) {
 	opened := serve(*requests) - before
 	took := time.Since(began)
 	t.Logf("%d requests in %v opened %d connections", *requests, took, opened)
-	// The proxy redials each address at most once in 24 s.
-	if most := int64(len(c.Nodes)) * int64(1+took/(24*time.Second)); opened > most {
+	// The proxy redials one address in 30 s.
+	if most := int64(1 + took/(30*time.Second)); opened > most {
 		t.Errorf("want %d connections at most", most)
 	}
 }

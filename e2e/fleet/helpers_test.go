@@ -8,8 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -89,9 +87,7 @@ type client struct {
 	in    *bufio.Reader
 	reply string // the last one
 
-	expectsOutage bool      // so a call may be refused
-	lastRefused   time.Time // when one was
-	inDoubt       int       // calls since the last count
+	outage *outage // nil: every error is a failure
 }
 
 func (c *client) user() string { return fmt.Sprint("app", c.id%users) }
@@ -116,25 +112,15 @@ func (c *client) close() {
 
 // call increments the client's key, and checks that each call so far has counted once.
 func (c *client) call() error {
+	if c.outage != nil {
+		return c.outage.call(c)
+	}
 	c.count++
-	err := c.expect(fmt.Sprint(":", c.count), "INCR", fmt.Sprint(c.user(), ":", c.id))
-	code, _, _ := strings.Cut(c.reply, " ")
-	if c.expectsOutage && slices.Contains([]string{"-CLUSTERDOWN", "-TRYAGAIN", "-LOADING", "-INDOUBT"}, code) {
-		c.count--
-		c.lastRefused = time.Now()
-		if code == "-INDOUBT" {
-			c.inDoubt++
-		}
-		return nil
-	}
-	for more := 1; more <= c.inDoubt && err != nil; more++ {
-		if c.reply == fmt.Sprint(":", c.count+more, "\r\n") {
-			c.count += more
-			err = nil
-		}
-	}
-	c.inDoubt = 0
-	return err
+	return c.increment(c.count)
+}
+
+func (c *client) increment(want int) error {
+	return c.expect(fmt.Sprint(":", want), "INCR", fmt.Sprint(c.user(), ":", c.id))
 }
 
 // expect sends a command whose reply must be the line want.

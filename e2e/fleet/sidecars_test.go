@@ -12,7 +12,9 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -27,7 +29,7 @@ import (
 const (
 	// hostCommand makes the test's binary run proxies, because thousands of processes would not fit into memory.
 	hostCommand = "host-proxies"
-	perHost     = 500
+	perHost     = 1000
 	callEvery   = 4 * time.Second
 )
 
@@ -56,7 +58,7 @@ func hostProxies(nodes, caFile string, addrs []string) error {
 			return err
 		}
 		go p.Serve(context.Background(), ln)
-		time.Sleep(15 * time.Millisecond)
+		time.Sleep(18 * time.Millisecond)
 	}
 	fmt.Println("started")
 	time.Sleep(time.Hour)
@@ -72,7 +74,8 @@ func (c secureCluster) startSidecars(t *testing.T) (all []*client) {
 		for _, port := range ports {
 			args = append(args, framework.Addr(port))
 		}
-		host := framework.LaunchProgram(t, self, []string{"GOMAXPROCS=1"}, c.Dir, "proxies", args...)
+		// A collection of this heap would hold up all its proxies at once.
+		host := framework.LaunchProgram(t, self, []string{"GOGC=off", "GOMEMLIMIT=6GiB"}, c.Dir, "proxies", args...)
 		framework.Eventually(t, time.Minute, "the proxies start", func() bool { return strings.Contains(host.Out.String(), "started") })
 		for _, port := range ports {
 			cl := &client{id: len(all)}
@@ -87,16 +90,32 @@ func (c secureCluster) startSidecars(t *testing.T) (all []*client) {
 
 // Thousands of proxies that seldom call hide each single fault, and let the cluster come back from a lost quorum.
 func TestSidecars(t *testing.T) {
-	c := startSecureCluster(t, lastRelease(t))
+	old := lastRelease(t)
+	// A proxy has one thread by default, and a node of the ECS template has one core.
+	t.Setenv("GOMAXPROCS", "1")
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	c := startSecureCluster(t, old)
 	all := c.startSidecars(t)
 	perSecond := len(all) / int(callEvery.Seconds())
-	c.failOneAtATime(t, all, perSecond)
+	// The nodes and all proxies share this machine's cores, so it needs many seconds for one node's handshakes.
+	c.failOneAtATime(t, all, perSecond, func() {
+		began := time.Now()
+		for _, nd := range c.Nodes {
+			for info(nd, "connected_clients") < int64(2*len(all)*95/100) {
+				if time.Since(began) > 2*time.Minute {
+					t.Fatalf("the proxies do not reconnect to %s", nd.ID)
+				}
+				time.Sleep(time.Second)
+			}
+		}
+		t.Logf("the proxies have reconnected after %v", time.Since(began).Round(time.Second))
+	})
 	if t.Failed() {
 		return // the clients' counts are unknown
 	}
 
 	for _, cl := range all {
-		cl.expectsOutage = true
+		cl.outage = new(outage)
 	}
 	load, stop := startLoad(t, all, perSecond)
 	defer stop()
@@ -114,11 +133,43 @@ func TestSidecars(t *testing.T) {
 
 	var longest time.Duration
 	for _, cl := range all {
-		if cl.lastRefused.IsZero() {
+		if cl.outage.lastRefused.IsZero() {
 			t.Fatalf("client %d has not noticed the outage", cl.id)
 		}
-		longest = max(longest, cl.lastRefused.Sub(restarted))
+		longest = max(longest, cl.outage.lastRefused.Sub(restarted))
 	}
 	t.Logf("all proxies limited again %v after the nodes were started", longest.Round(time.Millisecond))
 	framework.CheckLatency(t, "limiting again", 3*time.Second, longest, restarted)
+}
+
+// outage is the state of a client whose calls may be refused.
+type outage struct {
+	lastRefused time.Time
+	inDoubt     int  // calls since the last count
+	closed      bool // the proxy has answered by itself, and so ends the connection
+}
+
+func (o *outage) call(c *client) (err error) {
+	if o.closed {
+		c.close()
+		err = c.connect(c.conn.RemoteAddr().String(), nil)
+	}
+	if err == nil {
+		err = c.increment(c.count + 1)
+	}
+	o.closed = strings.Contains(c.reply, "no node has answered the proxy")
+	switch code, _, _ := strings.Cut(c.reply, " "); code {
+	case "-INDOUBT":
+		o.inDoubt++
+		fallthrough
+	case "-CLUSTERDOWN", "-TRYAGAIN", "-LOADING":
+		o.lastRefused = time.Now()
+		return nil
+	}
+	count, _ := strconv.Atoi(strings.Trim(c.reply, ":\r\n"))
+	if count <= c.count || count > c.count+1+o.inDoubt {
+		return err
+	}
+	c.count, o.inDoubt = count, 0
+	return nil
 }
