@@ -97,13 +97,12 @@ func (s *session) deliver() error {
 		d.size = len(s.in.batch())
 	}
 	d.decidedBefore = s.p.decided.Load()
-	if s.refreshIfNeeded() {
-		now = time.Now()
-	}
+	s.refreshIfNeeded()
 	s.overdue.startForBatch(&s.p.nodes.pace)
 	defer s.overdue.stop()
 	lastFailures := 0
 	for pause := time.Duration(0); ; pause = min(max(2*pause, retryPause), retryPauseMax) {
+		now = time.Now()
 		v, last := s.awaitLeader(&d, now)
 		to, err := s.choose(v, &d, now)
 		if err == nil {
@@ -136,7 +135,6 @@ func (s *session) deliver() error {
 			return err
 		}
 		time.Sleep(pause)
-		now = time.Now()
 	}
 }
 

@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"limitd/internal/base/osutil"
@@ -19,8 +18,10 @@ const (
 	searchAfter = 10
 	// lateAfter is by how much a probe must exceed its usual time to show that a node or this machine is overloaded.
 	lateAfter = 4 * time.Millisecond
-	// postponeFor is for how many sweeps that can postpone a dial. Each address adds up to as many again.
+	// postponeFor is for how many sweeps that can postpone a dial. Each proxy adds up to as many again.
 	postponeFor = 10
+	// While no node knows a leader, these two apply instead, because the dial may find one.
+	urgentLateAfter, urgentPostponeFor = 25 * time.Millisecond, 4
 	// sampleEvery is how often an address is dialled while mustSample holds.
 	sampleEvery = 200 * time.Millisecond
 )
@@ -36,19 +37,19 @@ type dialRecord struct {
 
 // explore dials an address when that is due, to learn which node it leads to.
 func (ns *nodes) explore(ctx context.Context, a *address) {
-	postponed, mayPostpone := 0, postponeFor+rand.N(postponeFor)
+	postponed := 0
 	for ctx.Err() == nil {
 		ns.mu.Lock()
 		if a.works() {
 			a.dial.tries = 0
 		}
 		due := ns.dialIsDue(a)
-		canWait := !a.dial.ended.IsZero() && postponed < mayPostpone && !ns.crowded.within(crowdedFor)
+		first := a.dial.ended.IsZero()
 		ns.mu.Unlock()
 		switch {
 		case !due:
 			postponed = 0
-		case canWait && ns.probesAreLate():
+		case !first && ns.postpones(postponed):
 			postponed++
 		default:
 			postponed = 0
@@ -62,11 +63,23 @@ func (ns *nodes) explore(ctx context.Context, a *address) {
 	}
 }
 
-// probesAreLate waits briefly, and reports whether a node that is up has yet to answer the present sweep.
+// postpones reports whether a dial that has waited for so many sweeps should wait for another.
+func (ns *nodes) postpones(sweeps int) bool {
+	switch {
+	case ns.crowded.within(crowdedFor): // a busy proxy must be ready for the next failover
+		return false
+	case len(ns.view().led) == 0:
+		return sweeps < urgentPostponeFor && ns.probesAreLate(urgentLateAfter)
+	}
+	return sweeps < postponeFor+int(ns.self.ID[0])%postponeFor && ns.probesAreLate(lateAfter)
+}
+
+// probesAreLate reports whether a node that is up exceeds its quickest answer by a margin in the present
+// sweep. It waits until it can tell.
 //
 // A TLS handshake costs as much as twenty probes. If thousands of proxies made theirs regardless, the calls
 // would slow down until the proxies gave the nodes up, and dialled them all again.
-func (ns *nodes) probesAreLate() bool {
+func (ns *nodes) probesAreLate(margin time.Duration) bool {
 	ns.mu.Lock()
 	swept := ns.swept
 	ns.mu.Unlock()
@@ -75,12 +88,12 @@ func (ns *nodes) probesAreLate() bool {
 		late, pending := false, false
 		for _, n := range ns.byKey {
 			switch {
-			case n.err != nil:
+			case n.err != nil, !ns.history.serves(n.status.History):
 			case n.heard.Before(swept):
 				pending = true
-				late = late || time.Since(swept) > n.quickest+lateAfter
+				late = late || time.Since(swept) > n.quickest+margin
 			default:
-				late = late || n.answered.Sub(swept) > n.quickest+lateAfter
+				late = late || n.answered.Sub(swept) > n.quickest+margin
 			}
 		}
 		ns.mu.Unlock()

@@ -11,6 +11,8 @@ const (
 	// longFreeze is a freeze after which no connection is trusted. The network may have dropped it without
 	// telling either end, and a new one is quicker than finding that out.
 	longFreeze = 10 * time.Second
+	// outageOutlives bounds the freezes after which an outage is taken to go on.
+	outageOutlives = time.Minute
 	// resendWithin bounds the freezes that a batch outlives. The leader keeps a slot's record for an
 	// hour, and a later copy would take effect again.
 	resendWithin = 30 * time.Minute

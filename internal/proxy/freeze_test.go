@@ -13,15 +13,15 @@ import (
 func idleNodes() *nodes { return newNodes(new(DefaultConfig()), nil, nil) }
 
 func TestFreezeIsNoPartOfAnOutage(t *testing.T) {
-	for _, freeze := range []time.Duration{5 * time.Second, time.Hour} {
+	const ran = 900 * time.Millisecond
+	for freeze, want := range map[time.Duration]time.Duration{5 * time.Second: ran, 30 * time.Second: ran, time.Hour: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			ns := idleNodes()
-			const ran = 900 * time.Millisecond
 			time.Sleep(ran)
 			ns.beat()
 			time.Sleep(freeze)
 			ns.noticeFreeze(time.Now())
-			if lasted := time.Since(ns.view().outage); lasted != ran {
+			if lasted := time.Since(ns.view().outage); lasted != want {
 				t.Errorf("after a freeze of %v, the outage has lasted %v", freeze, lasted)
 			}
 		})

@@ -176,8 +176,8 @@ func (c *chooser) chooseFirst(now time.Time, seen []sighting, s survey) {
 	}
 }
 
-// breakTie chooses among the first sightings, if they have equally many addresses. If the proxy's own
-// cluster had a quorum, most addresses would lead to it. So the one that has a leader is the likelier stranger.
+// breakTie chooses among the first sightings, if they have equally many addresses. A cluster with a quorum
+// usually has most of its proxy's addresses. So the one that has a leader is the likelier stranger.
 func breakTie(seen []sighting) link.History {
 	first := seen[0]
 	for _, x := range seen {

@@ -53,7 +53,7 @@ type node struct {
 	answered time.Time     // when that answer came
 	quickest time.Duration // of all its answers
 	doubted  time.Time     // when the first probe was sent that it has failed since
-	mute     time.Duration // for how long its link had owed an answer at the end of the last probe
+	mute     time.Duration // for how long a link had owed an answer at the end of the last probe
 	wasLed   bool          // it has known a leader, so its table is loaded
 	dialed   time.Time     // when an address last led to it
 }
@@ -246,10 +246,12 @@ func (ns *nodes) note(n *node, sent time.Time, mute time.Duration, status link.S
 	if n.err == nil && err != nil {
 		n.doubted = sent
 	}
-	if healthChanged || err == errSilent {
-		signal(n.via.Load().wake)
+	if err != nil && (healthChanged || err == errSilent) {
+		for _, a := range ns.addresses {
+			signal(a.wake)
+		}
 	}
-	n.mute = mute
+	n.mute = max(mute, n.shared.Overdue())
 	n.status, n.err = status, err
 	n.wasLed = n.wasLed || status.Role != link.Leaderless
 	if changed {

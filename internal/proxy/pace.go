@@ -36,7 +36,7 @@ const (
 type pace struct {
 	hurried chan struct{}
 	batch   stamp // when the last batch began
-	called  stamp // when a call last asked for one
+	called  stamp // when a call last asked for a sweep
 
 	refresh sync.Mutex // is held by the call that waits for a fresh view
 }
@@ -108,21 +108,18 @@ func (ns *nodes) sweep() time.Duration {
 
 // refreshIfNeeded is called before a batch is sent. The view may be seconds old, which normally costs a hop or a
 // resend at worst. In two cases it would cost an error, so the batch first waits for a fresh one.
-func (s *session) refreshIfNeeded() (refreshed bool) {
+func (s *session) refreshIfNeeded() {
 	ns := s.p.nodes
 	v := ns.view()
 	switch {
 	case ns.cfg.Front != nil: // the reply may name a shard whose port the proxy has yet to open
 		ns.refresh()
-		return true
 	case v.leader != nil:
 	case len(v.led) == 0 && time.Now().After(s.beforeLastAttempts(v.outage.Add(ns.cfg.Timeout))): // the outage may be over
 		ns.refresh()
-		return true
 	default:
 		ns.pace.hurryForCall()
 	}
-	return false
 }
 
 // refresh asks for a sweep. It waits for the result, unless other calls have kept the view fresh.

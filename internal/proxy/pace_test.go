@@ -80,12 +80,13 @@ func TestWaitingCallLeavesANodeThatHangs(t *testing.T) {
 
 func TestDroppedLinksCostAPause(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, onlyCallsSweep)
+	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.quiet, cfg.Timeout = time.Hour, DefaultConfig().Timeout })
 	c := r.dial(r.addr)
 	for _, step := range [][2]string{
 		{"CLIENT KILL ID 999", ":0"}, // it would not be repeated
 		{"WAIT 0 0", ":"},            // on a private connection
 	} {
+		r.await("both nodes are up", func(v *view) bool { return len(v.led) == 2 })
 		c.do(step[0], step[1])
 		r.awaitQuiet()
 		for _, n := range r.nodes {
@@ -134,8 +135,13 @@ func TestCallWaitsForAnElectionAfterAnOutageThatHasEndedUnseen(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onlyCallsSweep)
 	r.beginOutage()
+	r.awaitQuiet()
 	r.nodes[0].term.Add(1)
-	r.await("a new outage begins", func(v *view) bool { return time.Since(v.outage) < patience })
+	c := r.dial(r.addr)
+	c.send("INCR k")
+	r.eventually("a new outage begins", func() bool { return time.Since(r.proxy.nodes.view().outage) < patience })
+	r.Down.Store(false)
+	c.expect(":1")
 }
 
 func TestReadinessCheckFindsTheLeader(t *testing.T) {

@@ -116,7 +116,7 @@ func (ns *nodes) publish() {
 	}
 	switch {
 	case len(v.led) > 0:
-	case old.outage.IsZero():
+	case old.outage.IsZero(), freeze >= outageOutlives:
 		v.outage = now.at
 		ns.pace.hurry()
 	case v.term > old.term && !ns.pace.called.within(freshFor): // the last outage has ended while nobody called

@@ -68,3 +68,13 @@ func (p *Pool[C]) NodeAnswered(sent time.Time) {
 		p.grow()
 	}
 }
+
+// Overdue returns the age of the oldest overdue ping, or 0.
+func (p *Pool[C]) Overdue() (age time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, sent := range p.overdue {
+		age = max(age, time.Since(sent))
+	}
+	return age
+}
