@@ -124,7 +124,8 @@ func (s *session) deliver() error {
 		if last {
 			lastFailures++
 		}
-		triedAll := last && lastFailures >= len(v.led)+len(v.leaderless)
+		foundLeader := len(v.led) == 0 && len(s.p.nodes.view().led) > 0
+		triedAll := last && !foundLeader && lastFailures >= len(v.led)+len(v.leaderless)
 		final := isFinal(err)
 		if s.canStayHome(v, to, err) {
 			s.stayUntil = time.Now().Add(stayFor)

@@ -53,7 +53,11 @@ func (ns *nodes) explore(ctx context.Context, a *address) {
 			postponed++
 		default:
 			postponed = 0
+			frozen := ns.noticeFreeze(time.Now())
 			up, err := dial(ctx, a, ns.self, false)
+			if err != nil && ns.noticeFreeze(time.Now()) > frozen {
+				continue // its timeout says nothing about the node
+			}
 			ns.noteDial(a, up, osutil.Cause(err)) // without the port of this attempt
 		}
 		select {

@@ -76,9 +76,13 @@ func (ns *nodes) thaw() (_ *pulse, freeze time.Duration) {
 		for _, a := range ns.addresses {
 			a.last = nil
 			a.err = errNotProbed
-			a.dial = dialRecord{}
 		}
 		ns.pace.hurry()
+	}
+	for _, a := range ns.addresses {
+		if !a.works() { // the process may run too briefly for a dial that waits
+			a.dial = dialRecord{}
+		}
 	}
 	return &pulse{now, last.frozen + gap}, gap
 }

@@ -131,6 +131,28 @@ func TestFirstCallAfterAnOutageFindsTheNodes(t *testing.T) {
 	r.dial(r.addr).do("INCR k", ":1")
 }
 
+func TestFirstCallAfterAnOutageOutlivesTheSurvivorsDroppedLinks(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onlyCallsSweep)
+	lost, survivor := r.nodes[0], r.nodes[1]
+	r.beginOutage()
+	lost.behind.Store(nettest.Start(t, func(c net.Conn) { c.Close() }))
+	direct := r.dial(lost.direct)
+	for _, id := range direct.clientIDs("name=limitd-proxy") {
+		direct.do("CLIENT KILL ID "+id, ":")
+	}
+	r.await("one node is down", func(v *view) bool { return v.nodesUp() == 1 })
+	r.awaitQuiet()
+	r.Down.Store(false)
+	lost.behind.Store(lost.direct)
+	survivor.dropped.Store(survivor.opened.Load())
+	ns := r.proxy.nodes
+	ns.mu.Lock()
+	ns.pulse.Store(&pulse{at: time.Now().Add(-2 * shortestFreeze)})
+	ns.mu.Unlock()
+	r.dial(r.addr).do("INCR k", ":1")
+}
+
 func TestCallWaitsForAnElectionAfterAnOutageThatHasEndedUnseen(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onlyCallsSweep)
