@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"bytes"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -226,8 +225,8 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 			continue
 		case call.Status != limiter.OK || r.refused != nil:
 			out = r.appendFailure(out, call, inner)
-			if p.form == executed && c.hangsAfter(out[start:]) {
-				c.quit = errQuit
+			if p.form == executed {
+				out, start = c.exposeFailedExec(out, start)
 			}
 		case p.form == typed && call.Body.Reply.Type == limiter.ReplyError: // a script without declared keys may be at the wrong shard
 			out = redcon.AppendError(out, c.front.redirect(call.Body.Reply.Text))
@@ -269,21 +268,6 @@ func (r *renderer) appendFailure(out []byte, call *limiter.Call, skipped []pendi
 		return redcon.AppendError(out, withoutResend(call.ErrorText()))
 	}
 	return redcon.AppendError(out, r.c.front.redirect(call.ErrorText()))
-}
-
-// hangsAfter reports whether the client may be phpredis 5, and would hang after the reply of a failed EXEC
-// unless the connection closes; see wire.IsLoneExec. Redis has such errors while it queues the commands.
-func (c *client) hangsAfter(reply []byte) bool {
-	if !c.batch.loneExec {
-		return false
-	}
-	if reply[0] != '-' || isRedirect(string(reply[1:])) || bytes.HasPrefix(reply, []byte("-CROSSSLOT")) {
-		return false // Redis answers EXEC in these ways too
-	}
-	if c.proxied.running && c.proxied.attempt.Retry {
-		return false // the proxy sends the batch again
-	}
-	return c.p() == 2 && c.libName == "" // phpredis 5 has neither HELLO nor CLIENT SETINFO
 }
 
 // appendTyped renders the reply of a generic command.

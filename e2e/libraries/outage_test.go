@@ -50,7 +50,7 @@ func clusterOutage(t *testing.T, password, kind string) outage {
 		nodes = append(nodes, nd.Addr)
 	}
 	c.StartAll()
-	proxy, _ := fixture.StartProxy(t, "--addr", strings.Join(nodes, ","))
+	proxy, metrics := fixture.StartProxy(t, "--addr", strings.Join(nodes, ","))
 	o, victims := outage{addrs: []string{proxy}, end: c.StartAll}, c.Nodes
 	if kind == "survivor" {
 		o.addrs = append(o.addrs, nodes[0])
@@ -63,6 +63,7 @@ func clusterOutage(t *testing.T, password, kind string) outage {
 		if kind == "restarted" {
 			c.Start(c.Nodes[0])
 		}
+		framework.AwaitHTTP(t, metrics, 200, "limitd_proxy_can_resend 0")
 		time.Sleep(4 * time.Second) // until calls no longer wait for a leader
 	}
 	return o
@@ -71,6 +72,7 @@ func clusterOutage(t *testing.T, password, kind string) outage {
 func TestPHPRedisTransactionFailsAtOnce(t *testing.T) {
 	inEachOutage(t, "", func(t *testing.T, o outage) {
 		d := framework.StartDriver(t, testenv.Program(t, "php"), "phpredis_outage.php")
+		thrown := map[string]bool{} // in the present transaction
 		askAll := func(operation string) {
 			for i, addr := range o.addrs {
 				for _, mode := range d.Names() {
@@ -78,6 +80,10 @@ func TestPHPRedisTransactionFailsAtOnce(t *testing.T) {
 					answer := d.Ask(mode, operation, framework.PortOf(addr))
 					took := time.Since(began)
 					t.Logf("address %d, %s, %s: %.60s in %v", i, mode, operation, answer, took)
+					thrown[addr+mode] = strings.HasPrefix(answer, "error") || (operation == "exec" && thrown[addr+mode])
+					if operation == "exec" && !thrown[addr+mode] {
+						t.Error("it has not thrown")
+					}
 					framework.CheckLatency(t, mode+" "+operation, time.Second, took, began)
 				}
 			}

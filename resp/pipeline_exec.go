@@ -1,0 +1,32 @@
+package resp
+
+import "bytes"
+
+// Redis refuses a transaction that it cannot run while it queues the commands. limitd knows only at EXEC,
+// and phpredis 5 ignores an error there: it waits for the array, or in a pipeline returns an empty one.
+
+// exposeFailedExec makes such a client notice the error out[start:], and returns where that then begins.
+// The error replaces the last QUEUED, if that has not been sent. Otherwise the connection closes.
+func (c *client) exposeFailedExec(out []byte, start int) ([]byte, int) {
+	reply := out[start:]
+	if !c.mayIgnore(reply) {
+		return out, start
+	}
+	if c.batch.loneExec {
+		c.quit = errQuit
+	} else if before, ok := bytes.CutSuffix(out[:start], []byte("+QUEUED\r\n")); ok {
+		return append(before, bytes.Repeat(reply, 2)...), len(before) + len(reply)
+	}
+	return out, start
+}
+
+// mayIgnore reports whether the client may be phpredis 5, and the reply is one that Redis would not give to EXEC.
+func (c *client) mayIgnore(reply []byte) bool {
+	if reply[0] != '-' || isRedirect(string(reply[1:])) || bytes.HasPrefix(reply, []byte("-CROSSSLOT")) {
+		return false
+	}
+	if c.proxied.running && c.proxied.attempt.Retry {
+		return false // the proxy sends the batch again
+	}
+	return c.p() == 2 && c.libName == "" // phpredis 5 has neither HELLO nor CLIENT SETINFO
+}
