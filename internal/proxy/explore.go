@@ -22,6 +22,8 @@ const (
 	postponeFor = 10
 	// While no node knows a leader, these two apply instead, because the dial may find one.
 	urgentLateAfter, urgentPostponeFor = 25 * time.Millisecond, 4
+	// droppedAfter is how long a link must owe an answer before it may have been dropped, and is not just slow.
+	droppedAfter = 2 * defaultSilence
 	// sampleEvery is how often an address is dialled while mustSample holds.
 	sampleEvery = 200 * time.Millisecond
 )
@@ -44,12 +46,12 @@ func (ns *nodes) explore(ctx context.Context, a *address) {
 			a.dial.tries = 0
 		}
 		due := ns.dialIsDue(a)
-		first := a.dial.ended.IsZero()
+		atOnce := a.dial.ended.IsZero() || (a.last != nil && a.last.err == errSilent && ns.view().nodesUp() == 0)
 		ns.mu.Unlock()
 		switch {
 		case !due:
 			postponed = 0
-		case !first && ns.postpones(postponed):
+		case !atOnce && ns.postpones(postponed):
 			postponed++
 		default:
 			postponed = 0
@@ -78,7 +80,7 @@ func (ns *nodes) postpones(sweeps int) bool {
 	return sweeps < postponeFor+int(ns.self.ID[0])%postponeFor && ns.probesAreLate(lateAfter)
 }
 
-// probesAreLate reports whether a node that is up exceeds its quickest answer by a margin in the present
+// probesAreLate reports whether a node exceeds its quickest answer by a margin in the present
 // sweep. It waits until it can tell.
 //
 // A TLS handshake costs as much as twenty probes. If thousands of proxies made theirs regardless, the calls
@@ -92,6 +94,8 @@ func (ns *nodes) probesAreLate(margin time.Duration) bool {
 		late, pending := false, false
 		for _, n := range ns.byKey {
 			switch {
+			case n.err == errSilent && n.mute < droppedAfter:
+				late = true
 			case n.err != nil, !ns.history.serves(n.status.History):
 			case n.heard.Before(swept):
 				pending = true
@@ -137,7 +141,7 @@ func (ns *nodes) dialIsDue(a *address) bool {
 		// Either the link has been dropped, or the node is slow and a handshake would make that worse.
 		patience := dialTimeout
 		if len(ns.view().led) == 0 {
-			patience = 2 * defaultSilence
+			patience = droppedAfter
 		}
 		return since >= a.dial.backoff && a.last.mute >= patience
 	case !a.works():
@@ -145,7 +149,19 @@ func (ns *nodes) dialIsDue(a *address) bool {
 	case ns.mustSample(a):
 		return since >= sampleEvery
 	}
-	return ns.view().leader == nil && ns.sweeps-max(a.dial.sweep, ns.leaderSeen) >= searchAfter
+	return ns.view().leader == nil && ns.sweeps-max(a.dial.sweep, ns.leaderSeen) >= searchAfter && !ns.mostAddressesFail()
+}
+
+// mostAddressesFail reports whether the addresses explain an outage. The survivor then needs no handshakes
+// that search for a leader. It needs ns.mu.
+func (ns *nodes) mostAddressesFail() bool {
+	failing := 0
+	for _, a := range ns.addresses {
+		if !a.works() {
+			failing++
+		}
+	}
+	return 2*failing > len(ns.addresses)
 }
 
 // mustSample reports whether the proxy is about to leave its history, and the address may be a load

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,4 +65,18 @@ func TestAddressesAreRedialledInTurn(t *testing.T) {
 			t.Errorf("dialled %q", order)
 		}
 	})
+}
+
+func TestSurvivorGetsNoHandshakesThatSearchForALeader(t *testing.T) {
+	ns := idleNodes()
+	ns.sweeps = searchAfter
+	a := &address{last: new(node), dial: dialRecord{ended: time.Now()}}
+	ns.addresses["a"] = a
+	if !ns.dialIsDue(a) {
+		t.Error("a single address is not searched, although it may be a load balancer")
+	}
+	ns.addresses["b"], ns.addresses["c"] = &address{err: io.EOF}, &address{err: io.EOF}
+	if ns.dialIsDue(a) {
+		t.Error("the survivor is searched")
+	}
 }

@@ -89,7 +89,7 @@ func (s *session) awaitsClose() bool {
 func (s *session) refuseWhileNoNodeIsUp(text string) {
 	nodeUp := s.p.nodes.view().nodeUp
 	defer context.AfterFunc(nodeUp, func() { s.conn.SetReadDeadline(time.Now()) })()
-	s.overdue.start(&s.p.nodes.pace, patientSweeps, patientSweeps) // so that the client can reconnect before its next call
+	s.overdue.start(&s.p.nodes.pace, failedSweeps, failedSweeps)
 	defer s.overdue.stop()
 	for nodeUp.Err() == nil && s.in.err == nil && !s.awaitsClose() {
 		s.p.nodes.pace.hurryForCall()

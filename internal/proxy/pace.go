@@ -25,6 +25,8 @@ const (
 	// that its node has hung. It also applies to a batch whose connection has just been pinged. If each of
 	// those asked sooner, a large fleet would answer a slow moment with enough probes to make it last.
 	patientSweeps = 400 * time.Millisecond
+	// failedSweeps is how often a failed session asks, so that its client can reconnect before its next call.
+	failedSweeps = 2 * time.Second
 
 	// freshFor is how long after a call's sweep the view is good enough to fail a call by.
 	freshFor = time.Second
@@ -99,7 +101,7 @@ func (ns *nodes) sweep() time.Duration {
 	case ns.cfg.Watchful, sampling:
 		return hurriedSweeps
 	case len(v.led) == 0 && time.Since(v.outage) < ns.cfg.Timeout: // two elections must not pass for one long outage
-		return min(ns.cfg.Timeout/4, ns.cfg.quiet)
+		return min(ns.cfg.Timeout/3, ns.cfg.quiet)
 	case ns.history.leaving:
 		return time.Second
 	}
