@@ -56,6 +56,7 @@ func (s *Server) Execute(req Request, deliver func(replies []byte)) error {
 		c.ip = a.Addr().Unmap()
 	}
 	c.proto.Store(2)
+	c.libName = "limitd-http" // so that exposeFailedExec leaves the error with EXEC
 	c.become(req.User)
 	defer c.endTransaction()
 
