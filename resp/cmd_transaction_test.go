@@ -36,8 +36,7 @@ func TestPipelinedTransactionsShareARound(t *testing.T) {
 	s.limiter.status["bad"] = limiter.InDoubt
 	out, _ := s.feed(script("CL.THROTTLE a 9 1 60;MULTI;CL.THROTTLE a 9 1 60;TTL bad;EXEC;MULTI;TTL a;DEL a;EXEC;PING"))
 	const queued = "+OK\r\n+QUEUED\r\n+QUEUED\r\n"
-	failed := "+OK\r\n+QUEUED\r\n" + strings.Repeat("-"+limiter.InDoubt.Error()+"\r\n", 2) // see exposeFailedExec
-	want := "*5\r\n:0\r\n:10\r\n:9\r\n:-1\r\n:60\r\n" + failed + queued + "*2\r\n:60\r\n:1\r\n+PONG\r\n"
+	want := "*5\r\n:0\r\n:10\r\n:9\r\n:-1\r\n:60\r\n" + queued + "-" + limiter.InDoubt.Error() + "\r\n" + queued + "*2\r\n:60\r\n:1\r\n+PONG\r\n"
 	if out != want || !slices.Equal(s.limiter.chunks(), []int{3}) {
 		t.Errorf("batches %v\n got %q\nwant %q", s.limiter.chunks(), out, want)
 	}

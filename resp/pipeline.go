@@ -226,7 +226,7 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 		case call.Status != limiter.OK || r.refused != nil:
 			out = r.appendFailure(out, call, inner)
 			if p.form == executed {
-				out, start = c.exposeFailedExec(out, start)
+				out, start = c.exposeFailedExec(out, start, call.Status)
 			}
 		case p.form == typed && call.Body.Reply.Type == limiter.ReplyError: // a script without declared keys may be at the wrong shard
 			out = redcon.AppendError(out, c.front.redirect(call.Body.Reply.Text))

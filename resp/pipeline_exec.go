@@ -1,20 +1,25 @@
 package resp
 
-import "bytes"
+import (
+	"bytes"
+
+	"limitd/limiter"
+)
 
 // Redis refuses a transaction that it cannot run while it queues the commands. limitd knows only at EXEC,
 // and phpredis 5 ignores an error there: it waits for the array, or in a pipeline returns an empty one.
 
 // exposeFailedExec makes such a client notice the error out[start:], and returns where that then begins.
-// The error replaces the last QUEUED, if that has not been sent. Otherwise the connection closes.
-func (c *client) exposeFailedExec(out []byte, start int) ([]byte, int) {
+// After a lone EXEC, the connection closes. In a pipeline, the error of an outage replaces the last QUEUED.
+// INDOUBT must not, because an error there says that nothing has run.
+func (c *client) exposeFailedExec(out []byte, start int, status limiter.Status) ([]byte, int) {
 	reply := out[start:]
 	if !c.mayIgnore(reply) {
 		return out, start
 	}
 	if c.batch.loneExec {
 		c.quit = errQuit
-	} else if before, ok := bytes.CutSuffix(out[:start], []byte("+QUEUED\r\n")); ok {
+	} else if before, ok := bytes.CutSuffix(out[:start], []byte("+QUEUED\r\n")); ok && triggersResend(status) {
 		return append(before, bytes.Repeat(reply, 2)...), len(before) + len(reply)
 	}
 	return out, start

@@ -18,7 +18,8 @@ func TestFailedExecClosesOnlyIfItCameAlone(t *testing.T) {
 				s.limiter.status["bad"] = status
 				s.feed(script("MULTI;DEL bad"))
 				out, err := s.feed(input)
-				if strings.Contains(out, "QUEUED") || !strings.Contains(out, status.Error()) || (err != nil) != closes {
+				queued := text == "DEL a;EXEC" && !triggersResend(status)
+				if strings.Contains(out, "QUEUED") != queued || !strings.Contains(out, status.Error()) || (err != nil) != closes {
 					t.Errorf("%q: replied %q, and ended with %v", input, out, err)
 				}
 			}
