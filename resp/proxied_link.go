@@ -49,7 +49,7 @@ func (s *Server) proxyStatus() link.Status {
 	status := link.Status{
 		Term: st.Term, Numbered: st.WritesEntry >= fsm.VersionBatches, Process: s.runID, Node: st.ID,
 		History: link.History{Cluster: st.ClusterID, Generation: st.Generation}, Source: st.Source,
-		Switches: string(s.svc.Switches()),
+		Switches: string(s.svc.Switches()), Outage: max(st.Leaderless, 0),
 	}
 	switch {
 	case st.Loading, st.Alone, st.Leaderless > briefly:
@@ -74,7 +74,7 @@ func linkCommand(c *client, dst []byte, args [][]byte) []byte {
 		return refuseNested(c, dst, args)
 	}
 	version, _ := wire.ParseInt(args[1])
-	if version < link.Version || len(args[2]) != 16 {
+	if version < link.FirstLinked || len(args[2]) != 16 {
 		return redcon.AppendError(dst, "ERR RL.LINK takes a version from 2, a proxy's ID of 16 bytes, a roster, and its address or nothing")
 	}
 	id, roster := [16]byte(args[2]), link.Roster(args[3])
@@ -104,7 +104,7 @@ func linkCommand(c *client, dst []byte, args [][]byte) []byte {
 		newMap = v.Record
 		l.sentMap = v.Record
 	}
-	return c.srv.proxyStatus().AppendLinked(dst, newMap, proxy.killedIDs())
+	return c.srv.proxyStatus().AppendLinked(dst, version, newMap, proxy.killedIDs())
 }
 
 // unlink ends the link, if the connection is one.

@@ -131,6 +131,14 @@ func (ns *nodes) planRedial() {
 
 func (a *address) works() bool { return a.err == nil && a.last.answers() }
 
+// mayYetAnswer reports whether it is too early to tell if an address works.
+func (a *address) mayYetAnswer() bool {
+	if a.err != nil || a.last == nil {
+		return a.err == errNotProbed
+	}
+	return a.last.err == errNotProbed || a.last.err == errSilent
+}
+
 // dialIsDue needs ns.mu.
 func (ns *nodes) dialIsDue(a *address) bool {
 	since := time.Since(a.dial.ended)

@@ -78,6 +78,7 @@ func (n *rigNode) Status() admin.Status {
 	}
 	if n.rig.Down.Load() {
 		st.Role, st.LeaderID = "candidate", ""
+		st.Leaderless = time.Duration(n.rig.DownFor.Load())
 	}
 	return st
 }

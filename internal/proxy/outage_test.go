@@ -2,11 +2,18 @@ package proxy
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"limitd/internal/client"
 	"limitd/internal/proxy/link"
+	"limitd/internal/testutil/nettest"
+	"limitd/resp"
 )
 
 // A node answers a PING even while its disk hangs.
@@ -73,6 +80,52 @@ func TestSurvivorAnswersInAnOutage(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("of %q, %q get the calls, want %q", up, got, want)
+		}
+	}
+}
+
+func TestQuietProxyLearnsTheAgeOfAnOutage(t *testing.T) {
+	r := newRig(t, func(cfg *Config, _ *resp.Config) {
+		cfg.quiet = time.Hour
+		var dead []client.Target
+		for range 3 {
+			dead = append(dead, client.Target{Host: nettest.Start(t, func(c net.Conn) { c.Close() })})
+		}
+		live := cfg.Targets
+		cfg.Targets = func() ([]client.Target, error) {
+			targets, err := live()
+			return slices.Concat(targets, dead), err
+		}
+	})
+	r.DownFor.Store(int64(time.Hour))
+	r.Down.Store(true)
+	r.dial(r.addr).do("INCR k", "-CLUSTERDOWN")
+	if lasted := time.Since(r.proxy.nodes.view().outage); lasted < time.Hour {
+		t.Errorf("the proxy takes the outage to have lasted %v", lasted)
+	}
+}
+
+func TestNodeThatMayBeCutOffDoesNotDateTheOutage(t *testing.T) {
+	survivor := func(lasted time.Duration) *address {
+		return &address{last: &node{status: link.Status{Outage: lasted}}}
+	}
+	kinds := map[rune]*address{
+		'H': survivor(time.Hour), 'S': survivor(time.Second), 'L': {last: &node{status: link.Status{Role: link.Leader}}},
+		'r': {err: io.EOF}, 'b': {last: &node{err: io.EOF}}, // refused and broken
+		'u': {err: errNotProbed}, 'm': {last: &node{err: errSilent}}, // untried and mute
+	}
+	for addresses, want := range map[string]time.Duration{"Hrb": time.Hour, "HSrrr": time.Second, "H": 0, "HSr": 0, "Hru": 0, "Hrm": 0, "HLrrr": 0, "rrr": 0} {
+		ns := idleNodes()
+		for i, kind := range addresses {
+			a := kinds[kind]
+			ns.addresses[fmt.Sprint(i)] = a
+			if a.works() {
+				a.last.via.Store(a)
+				ns.view().add(a.last, nil)
+			}
+		}
+		if got := ns.reportedOutage(ns.view()); got != want {
+			t.Errorf("%s: got %v, want %v", addresses, got, want)
 		}
 	}
 }

@@ -124,6 +124,9 @@ func (ns *nodes) publish() {
 	default:
 		v.outage = now.at.Add(-max(0, now.at.Sub(old.outage)-freeze))
 	}
+	if began := now.at.Add(-ns.reportedOutage(v)); began.Before(v.outage) {
+		v.outage = began
+	}
 	ns.noteChanges(old, v, freeze > 0)
 	v.nodeUp = old.nodeUp
 	if v.nodesUp() == 0 && old.nodesUp() > 0 {
@@ -134,6 +137,21 @@ func (ns *nodes) publish() {
 		ns.announceNode()
 	}
 	close(old.outdated)
+}
+
+// reportedOutage returns for how long the survivors of a lost quorum had been without a leader at their last
+// answers, or 0. Without it, each proxy that seldom calls or has just started would wait for a whole timeout
+// of its own. Their word counts only if most addresses have failed, because a node may just be cut off.
+func (ns *nodes) reportedOutage(v *view) time.Duration {
+	if len(v.led) > 0 || len(v.survivors) == 0 || !ns.mostAddressesFail() {
+		return 0
+	}
+	for _, a := range ns.addresses {
+		if a.mayYetAnswer() {
+			return 0
+		}
+	}
+	return slices.MinFunc(v.survivors, func(a, b peer) int { return cmp.Compare(a.status.Outage, b.status.Outage) }).status.Outage
 }
 
 // add adds a node that is up. before is the previous view's leader.

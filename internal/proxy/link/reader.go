@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"limitd/internal/base/shards"
 	"limitd/internal/wire"
@@ -106,7 +107,7 @@ func (r *Reader) Reply(reply *Reply, room func(bytes int) bool) error {
 // Status reads the reply to RL.LINK or RL.PROBE.
 func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 	r.err = nil
-	fields := r.number('*', 3, 11)
+	fields := r.number('*', 3, linkedFields+1)
 	s.Role = Role(r.number(':', 0, int64(Leader)))
 	s.Term = uint64(r.number(':', 0, 1<<62))
 	s.Numbered = r.number(':', 0, 1) == 1
@@ -127,6 +128,9 @@ func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 	s.Shards = r.shards
 	for ids := (Fields{Rest: r.bulk(nil, room)}); len(ids.Rest) > 0; {
 		killed = append(killed, SessionID(ids.Number(1<<64-1)))
+	}
+	if fields > linkedFields {
+		s.Outage = time.Duration(r.number(':', 0, 1<<42)) * time.Millisecond
 	}
 	return s, killed, r.err
 }

@@ -3,6 +3,7 @@ package link
 import (
 	"encoding/binary"
 	"fmt"
+	"time"
 
 	"github.com/tidwall/redcon"
 
@@ -13,8 +14,12 @@ import (
 // Probe is the command RL.PROBE.
 const Probe = "*1\r\n$8\r\nRL.PROBE\r\n"
 
-// Version is the newest version of the protocol.
-const Version = 2
+const (
+	// Version is the newest version of the protocol. It adds Status.Outage to FirstLinked.
+	Version = 3
+	// FirstLinked is the first version that has RL.LINK.
+	FirstLinked = 2
+)
 
 // Proxy is what a proxy tells a node of itself.
 type Proxy struct {
@@ -93,6 +98,7 @@ type Status struct {
 
 	Switches string        // the record of the mirror's switches, or ""
 	Shards   *shards.State // the last map that the connection has carried, or nil
+	Outage   time.Duration // for how long the node has had no working leader; 0 also if it does not tell
 }
 
 // Linked reports whether the node knows RL.LINK and RL.RUN.
@@ -107,13 +113,20 @@ func (s Status) appendRole(dst []byte) []byte {
 	return appendBool(dst, s.Numbered)
 }
 
+// linkedFields is the length of the reply to RL.LINK in version FirstLinked.
+const linkedFields = 11
+
 // MaxKilled is the most sessions that one reply to RL.LINK names.
 const MaxKilled = 4096
 
 // AppendLinked encodes the reply to RL.LINK, with the sessions whose clients the proxy must disconnect. newMap is
 // the record of the shard map, unless the connection has already carried it.
-func (s Status) AppendLinked(dst []byte, newMap string, killed []SessionID) []byte {
-	dst = s.appendRole(append(dst, "*11\r\n"...))
+func (s Status) AppendLinked(dst []byte, version int64, newMap string, killed []SessionID) []byte {
+	fields := linkedFields
+	if version > FirstLinked {
+		fields++
+	}
+	dst = s.appendRole(redcon.AppendArray(dst, fields))
 	dst = wire.AppendInt(dst, int64(s.History.Generation))
 	for _, text := range [...]string{s.History.Cluster, s.Source, s.Node, s.Process, s.Switches, newMap} {
 		dst = redcon.AppendBulkString(dst, text)
@@ -122,5 +135,9 @@ func (s Status) AppendLinked(dst []byte, newMap string, killed []SessionID) []by
 	for _, id := range killed {
 		ids = binary.AppendUvarint(ids, uint64(id))
 	}
-	return redcon.AppendBulk(dst, ids)
+	dst = redcon.AppendBulk(dst, ids)
+	if fields > linkedFields {
+		dst = wire.AppendInt(dst, s.Outage.Milliseconds())
+	}
+	return dst
 }
