@@ -49,7 +49,8 @@ func (s *Server) proxyStatus() link.Status {
 	status := link.Status{
 		Term: st.Term, Numbered: st.WritesEntry >= fsm.VersionBatches, Process: s.runID, Node: st.ID,
 		History: link.History{Cluster: st.ClusterID, Generation: st.Generation}, Source: st.Source,
-		Switches: string(s.svc.Switches()), Outage: max(st.Leaderless, 0),
+		Switches: string(s.svc.Switches()),
+		Gauges:   link.Gauges{Outage: max(st.Leaderless, 0), Proxies: s.proxies.size()},
 	}
 	switch {
 	case st.Loading, st.Alone, st.Leaderless > briefly:

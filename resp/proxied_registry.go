@@ -232,3 +232,10 @@ func (p *proxyRecord) remove(g *guest) {
 		p.all.guests.Add(-1)
 	}
 }
+
+// size returns the number of proxies, including those that have only just gone.
+func (ps *proxies) size() int {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return len(ps.byID)
+}

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"limitd/internal/base/osutil"
@@ -18,12 +19,15 @@ const (
 	searchAfter = 10
 	// lateAfter is by how much a probe must exceed its usual time to show that a node or this machine is overloaded.
 	lateAfter = 4 * time.Millisecond
-	// postponeFor is for how many sweeps that can postpone a dial. Each proxy adds up to as many again.
-	postponeFor = 10
-	// While no node knows a leader, these two apply instead, because the dial may find one.
+	// postponeFor is how long that can postpone a dial. Each proxy adds up to as much again. It is no
+	// number of sweeps, because an overload brings more of those.
+	postponeFor = time.Minute
+	// While no node knows a leader, this margin and number of sweeps apply instead, because the dial may find one.
 	urgentLateAfter, urgentPostponeFor = 25 * time.Millisecond, 4
 	// droppedAfter is how long a link must owe an answer before it may have been dropped, and is not just slow.
 	droppedAfter = 2 * defaultSilence
+	// Dials that are unlikely to help are spread over spreadPerProxy for each proxy of the cluster, up to longestSpread.
+	spreadPerProxy, longestSpread = 30 * time.Millisecond, time.Minute
 	// sampleEvery is how often an address is dialled while mustSample holds.
 	sampleEvery = 200 * time.Millisecond
 )
@@ -35,11 +39,13 @@ type dialRecord struct {
 	backoff time.Duration // until the next, if the address has no working node
 	redial  bool          // the next is due, although the address works
 	tries   int           // since the address last had a working node
+	slow    bool          // the node has answered it, but late
+	turn    float64       // the random place of the next in a spread, from 0 to 1
 }
 
 // explore dials an address when that is due, to learn which node it leads to.
 func (ns *nodes) explore(ctx context.Context, a *address) {
-	postponed := 0
+	postponed, dueAt := 0, time.Now()
 	for ctx.Err() == nil {
 		ns.mu.Lock()
 		if a.works() {
@@ -48,10 +54,13 @@ func (ns *nodes) explore(ctx context.Context, a *address) {
 		due := ns.dialIsDue(a)
 		atOnce := a.dial.ended.IsZero() || (a.last != nil && a.last.err == errSilent && ns.view().nodesUp() == 0)
 		ns.mu.Unlock()
+		if postponed == 0 {
+			dueAt = time.Now()
+		}
 		switch {
 		case !due:
 			postponed = 0
-		case !atOnce && ns.postpones(postponed):
+		case !atOnce && ns.postpones(postponed, time.Since(dueAt)):
 			postponed++
 		default:
 			postponed = 0
@@ -69,15 +78,15 @@ func (ns *nodes) explore(ctx context.Context, a *address) {
 	}
 }
 
-// postpones reports whether a dial that has waited for so many sweeps should wait for another.
-func (ns *nodes) postpones(sweeps int) bool {
+// postpones reports whether a dial that has waited for so many sweeps, and so long, should wait for another.
+func (ns *nodes) postpones(sweeps int, waited time.Duration) bool {
 	switch {
 	case ns.crowded.within(crowdedFor): // a busy proxy must be ready for the next failover
 		return false
 	case len(ns.view().led) == 0:
 		return sweeps < urgentPostponeFor && ns.probesAreLate(urgentLateAfter)
 	}
-	return sweeps < postponeFor+int(ns.self.ID[0])%postponeFor && ns.probesAreLate(lateAfter)
+	return waited < postponeFor+postponeFor*time.Duration(ns.self.ID[0])/256 && ns.probesAreLate(lateAfter)
 }
 
 // probesAreLate reports whether a node exceeds its quickest answer by a margin in the present
@@ -143,13 +152,19 @@ func (a *address) mayYetAnswer() bool {
 func (ns *nodes) dialIsDue(a *address) bool {
 	since := time.Since(a.dial.ended)
 	switch {
-	case a.dial.ended.IsZero(), a.dial.redial:
+	case a.dial.ended.IsZero():
+		return true
+	case a.dial.tries > 0 && since < ns.spread(a) && ns.survivorWatches():
+		return false
+	case a.dial.redial:
 		return true
 	case a.last != nil && a.last.err == errSilent:
 		// Either the link has been dropped, or the node is slow and a handshake would make that worse.
-		patience := dialTimeout
-		if len(ns.view().led) == 0 {
-			patience = droppedAfter
+		patience := droppedAfter
+		if len(ns.view().led) > 0 {
+			patience = dialTimeout + ns.spread(a)
+		} else if a.dial.slow && since < ns.spread(a) {
+			return false
 		}
 		return since >= a.dial.backoff && a.last.mute >= patience
 	case !a.works():
@@ -158,6 +173,22 @@ func (ns *nodes) dialIsDue(a *address) bool {
 		return since >= sampleEvery
 	}
 	return ns.view().leader == nil && ns.sweeps-max(a.dial.sweep, ns.leaderSeen) >= searchAfter && !ns.mostAddressesFail()
+}
+
+// spread returns the wait before a dial that is unlikely to help. It grows with the number of proxies, because a node that
+// starts or hangs gives no sign of overload while their handshakes queue up. It needs ns.mu.
+func (ns *nodes) spread(a *address) time.Duration {
+	proxies := 0
+	for _, n := range ns.byKey {
+		proxies = max(proxies, n.status.Proxies)
+	}
+	return time.Duration(a.dial.turn * float64(min(time.Duration(proxies)*spreadPerProxy, longestSpread)))
+}
+
+// survivorWatches reports whether the quorum is lost, and a member is up that will tell when it is back. It needs ns.mu.
+func (ns *nodes) survivorWatches() bool {
+	v := ns.view()
+	return len(v.led) == 0 && len(v.survivors) > 0 && v.survivors[0].knowledge() > 0 && ns.mostAddressesFail()
 }
 
 // mostAddressesFail reports whether the addresses explain an outage. The survivor then needs no handshakes
@@ -194,10 +225,11 @@ func (ns *nodes) noteDial(a *address, up *upstream, err error) {
 		}
 	}
 	tries := a.dial.tries + 1
-	a.dial = dialRecord{ended: time.Now(), sweep: ns.sweeps, backoff: pool.Backoff(tries), tries: tries}
+	a.dial = dialRecord{ended: time.Now(), sweep: ns.sweeps, backoff: pool.Backoff(tries), tries: tries, turn: rand.Float64()}
 	a.err = err
 	if err == nil {
 		a.dial.backoff = max(a.dial.backoff, defaultSilence) // the first probe has yet to be answered
+		a.dial.slow = time.Since(up.dialed) > defaultSilence
 		a.last = ns.adopt(a, up)
 	}
 	ns.publish()

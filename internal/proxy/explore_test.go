@@ -15,10 +15,10 @@ func TestLateProbesPostponeADial(t *testing.T) {
 		role        link.Role
 		late        time.Duration
 		crowded     bool
-		least, most int // sweeps without a dial
+		least, most int // sweeps without a dial, at one a second
 	}{
 		{"a prompt node", link.Leader, 0, false, 0, 0},
-		{"a late node", link.Leader, 2 * lateAfter, false, postponeFor, 2 * postponeFor},
+		{"a late node", link.Leader, 2 * lateAfter, false, 60, 120},
 		{"a busy proxy", link.Leader, 2 * lateAfter, true, 0, 0},
 		{"no leader", link.Leaderless, 2 * lateAfter, false, 0, 0},
 		{"no leader and overload", link.Leaderless, 2 * urgentLateAfter, false, urgentPostponeFor, urgentPostponeFor},
@@ -33,7 +33,7 @@ func TestLateProbesPostponeADial(t *testing.T) {
 			ns.crowded.set()
 		}
 		sweeps := 0
-		for sweeps <= c.most && ns.postpones(sweeps) {
+		for sweeps <= c.most && ns.postpones(sweeps, time.Duration(sweeps)*time.Second) {
 			sweeps++
 		}
 		if sweeps < c.least || sweeps > c.most {
@@ -78,5 +78,38 @@ func TestSurvivorGetsNoHandshakesThatSearchForALeader(t *testing.T) {
 	ns.addresses["b"], ns.addresses["c"] = &address{err: io.EOF}, &address{err: io.EOF}
 	if ns.dialIsDue(a) {
 		t.Error("the survivor is searched")
+	}
+}
+
+// Each address was last dialled 10 s ago. A small fleet dials it again in every case.
+func TestLargeFleetSpreadsOnlyTheDialsThatAreUnlikelyToHelp(t *testing.T) {
+	survivor, silent := link.Status{Process: "p", History: production}, &node{err: errSilent, mute: 10 * time.Second}
+	for name, c := range map[string]struct {
+		up     link.Status // of another node
+		last   *node
+		dial   dialRecord
+		spread bool
+	}{
+		"a dead node beside a survivor":     {up: survivor, dial: dialRecord{tries: 1}, spread: true},
+		"a link that has just broken":       {up: survivor},
+		"a dead node beside an empty one":   {up: link.Status{Process: "p"}, dial: dialRecord{tries: 1}},
+		"a dead node beside the leader":     {up: link.Status{Role: link.Leader}, dial: dialRecord{tries: 1}},
+		"a silent node beside the leader":   {up: link.Status{Role: link.Leader}, last: silent, spread: true},
+		"a link that may have been dropped": {up: survivor, last: silent},
+		"a node that is known to be slow":   {up: survivor, last: silent, dial: dialRecord{slow: true}, spread: true},
+	} {
+		for proxies, want := range map[int]bool{20: true, 2000: !c.spread} {
+			ns, up := idleNodes(), &node{status: c.up}
+			up.status.Proxies = proxies
+			up.via.Store(&address{last: up})
+			ns.byKey["p"] = up
+			ns.view().add(up, nil)
+			a := &address{last: c.last, dial: c.dial}
+			a.dial.ended, a.dial.turn = time.Now().Add(-10*time.Second), 0.5
+			ns.addresses = map[string]*address{"a": a, "b": {err: io.EOF}, "c": up.via.Load()}
+			if ns.dialIsDue(a) != want {
+				t.Errorf("%s, with %d proxies: due should be %v", name, proxies, want)
+			}
+		}
 	}
 }

@@ -242,7 +242,7 @@ func (ns *nodes) note(n *node, sent time.Time, mute time.Duration, status link.S
 	} else if healthChanged {
 		ns.cfg.Log.Info("node is up", "node", n.addr(), "id", status.Node)
 	}
-	n.status.Outage = status.Outage // its growth needs no new view
+	n.status.Gauges = status.Gauges // they need no new view
 	changed := healthChanged || status != n.status
 	if n.err == nil && err != nil {
 		n.doubted = sent

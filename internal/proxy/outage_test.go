@@ -107,7 +107,7 @@ func TestQuietProxyLearnsTheAgeOfAnOutage(t *testing.T) {
 
 func TestNodeThatMayBeCutOffDoesNotDateTheOutage(t *testing.T) {
 	survivor := func(lasted time.Duration) *address {
-		return &address{last: &node{status: link.Status{Outage: lasted}}}
+		return &address{last: &node{status: link.Status{Gauges: link.Gauges{Outage: lasted}}}}
 	}
 	kinds := map[rune]*address{
 		'H': survivor(time.Hour), 'S': survivor(time.Second), 'L': {last: &node{status: link.Status{Role: link.Leader}}},

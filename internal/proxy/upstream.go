@@ -23,6 +23,7 @@ type upstream struct {
 	socket *socket.Conn // conn without TLS
 	in     *link.Reader
 
+	dialed     time.Time   // when its handshake began
 	greeting   link.Status // the answer to its first probe, which says whose connection it is
 	asked      time.Time   // when the last probe was sent
 	unanswered bool        // the answer to a probe is overdue
@@ -36,7 +37,7 @@ func dial(ctx context.Context, a *address, self link.Proxy, takeTurns bool) (*up
 		return nil, err
 	}
 	conn = socket.Wrap(conn)
-	u := &upstream{conn: conn, socket: conn.(*socket.Conn)}
+	u := &upstream{conn: conn, socket: conn.(*socket.Conn), dialed: time.Now()}
 	defer context.AfterFunc(ctx, u.Close)()
 	conn.SetDeadline(time.Now().Add(dialTimeout))
 	switch config := a.tls.Load(); {

@@ -107,7 +107,7 @@ func (r *Reader) Reply(reply *Reply, room func(bytes int) bool) error {
 // Status reads the reply to RL.LINK or RL.PROBE.
 func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 	r.err = nil
-	fields := r.number('*', 3, linkedFields+1)
+	fields := r.number('*', 3, linkedFields+gaugeFields)
 	s.Role = Role(r.number(':', 0, int64(Leader)))
 	s.Term = uint64(r.number(':', 0, 1<<62))
 	s.Numbered = r.number(':', 0, 1) == 1
@@ -131,6 +131,7 @@ func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 	}
 	if fields > linkedFields {
 		s.Outage = time.Duration(r.number(':', 0, 1<<42)) * time.Millisecond
+		s.Proxies = int(r.number(':', 0, 1<<30))
 	}
 	return s, killed, r.err
 }

@@ -15,7 +15,7 @@ import (
 const Probe = "*1\r\n$8\r\nRL.PROBE\r\n"
 
 const (
-	// Version is the newest version of the protocol. It adds Status.Outage to FirstLinked.
+	// Version is the newest version of the protocol. It adds [Gauges] to FirstLinked.
 	Version = 3
 	// FirstLinked is the first version that has RL.LINK.
 	FirstLinked = 2
@@ -98,7 +98,14 @@ type Status struct {
 
 	Switches string        // the record of the mirror's switches, or ""
 	Shards   *shards.State // the last map that the connection has carried, or nil
-	Outage   time.Duration // for how long the node has had no working leader; 0 also if it does not tell
+
+	Gauges
+}
+
+// Gauges are the part of a status that changes all the time. They are zero before version 3.
+type Gauges struct {
+	Outage  time.Duration // for how long the node has had no working leader
+	Proxies int           // that are linked to it
 }
 
 // Linked reports whether the node knows RL.LINK and RL.RUN.
@@ -113,8 +120,8 @@ func (s Status) appendRole(dst []byte) []byte {
 	return appendBool(dst, s.Numbered)
 }
 
-// linkedFields is the length of the reply to RL.LINK in version FirstLinked.
-const linkedFields = 11
+// The reply to RL.LINK has linkedFields, and from version 3 also gaugeFields.
+const linkedFields, gaugeFields = 11, 2
 
 // MaxKilled is the most sessions that one reply to RL.LINK names.
 const MaxKilled = 4096
@@ -124,7 +131,7 @@ const MaxKilled = 4096
 func (s Status) AppendLinked(dst []byte, version int64, newMap string, killed []SessionID) []byte {
 	fields := linkedFields
 	if version > FirstLinked {
-		fields++
+		fields += gaugeFields
 	}
 	dst = s.appendRole(redcon.AppendArray(dst, fields))
 	dst = wire.AppendInt(dst, int64(s.History.Generation))
@@ -138,6 +145,7 @@ func (s Status) AppendLinked(dst []byte, version int64, newMap string, killed []
 	dst = redcon.AppendBulk(dst, ids)
 	if fields > linkedFields {
 		dst = wire.AppendInt(dst, s.Outage.Milliseconds())
+		dst = wire.AppendInt(dst, int64(s.Proxies))
 	}
 	return dst
 }
