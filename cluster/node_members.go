@@ -56,6 +56,9 @@ func (n *Node) CreateUpload() (*os.File, error) {
 // while the leader moves the votes of stopping nodes to spares. The node serves meanwhile.
 func (n *Node) Retire() { n.members.Retire() }
 
+// TryRetire is Retire, and reports whether the cluster can go on without this node.
+func (n *Node) TryRetire() bool { return !n.members.Retire() }
+
 // PlanRecovery asks all nodes, and changes nothing. An error says why there must be no recovery.
 func (n *Node) PlanRecovery() (RecoveryPlan, error) { return n.members.PlanRecovery() }
 

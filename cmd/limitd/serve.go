@@ -50,7 +50,8 @@ With --peers, every node can run the same command. The listed nodes bootstrap a
 cluster once all of them are up and empty; later, an empty node joins it.
 
 With --discover, a node joins the cluster that it finds under a DNS name, and the
-leader replaces voters that stop or die. Start that cluster with "limitd cluster init".
+leader replaces voters that stop or die. Start that cluster with "limitd cluster init",
+or let --init-once do so.
 
 With --join, a node with an empty data directory joins a running cluster through
 any member, and is promoted to voter once it has caught up. A node that is
@@ -64,7 +65,7 @@ after its cluster was recovered or restored without it.
 On the first signal, a leader transfers leadership and keeps serving for 2s. The
 node then drains its connections and stops. A second signal stops it immediately.
 With --discover or --voters, it first waits up to --stop-timeout for a spare to get
-its vote.`,
+its vote. If all nodes stop, those with --backup-to upload a final backup.`,
 		Example: `  limitd serve
   limitd serve --listen 127.0.0.1:6390 --data-dir /var/lib/limitd
   limitd serve --peers n1.example,n2.example,n3.example --cluster-secret-file secret --requirepass-file password
@@ -131,6 +132,7 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	return start(cmd.Context(), server.Options{
 		Config: r.Config, Node: r.Self, Join: f.join, Lab: f.lab, Version: version,
 		Log: log, Level: level, Reload: f.source.Load, FeatureLevel: f.featureLevel,
+		StatusLog: logging.New(cmd.ErrOrStderr(), "json", slog.LevelInfo).With("node", r.Self.ID),
 	})
 }
 

@@ -26,6 +26,7 @@ type Config struct {
 	TLS             TLS       `toml:"tls"`
 	Log             Log       `toml:"log"`
 	Process         Process   `toml:"process"`
+	Backup          Backup    `toml:"backup"`
 
 	fetched  []string // the default user's passwords from files or LIMITD_PASSWORDS
 	warnings []string // about the file and the variables
@@ -120,6 +121,7 @@ func Default() Config {
 		Cluster: Cluster{Name: "limitd"},
 		Log:     Log{Level: "info", Format: "text"},
 		Process: Process{ShortTimeSlices: true, StopTimeout: Duration(cluster.DefaultStopTimeout)},
+		Backup:  defaultBackup,
 		HTTP:    HTTP{Headers: []string{"draft-10"}, MaxClients: 4096, MaxUpstashBody: 10 << 20},
 		Raft: Raft{
 			Heartbeat: Duration(time.Second),

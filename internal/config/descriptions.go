@@ -6,6 +6,11 @@ var descriptions = map[string]string{
 	"requirepass":      "The password of the user `default`, up to 512 bytes.",
 	"requirepass_file": "A file whose first line is the password of the user `default`.",
 
+	"backup":       "Backups that the leader uploads to S3. See docs/backup.md.",
+	"backup.every": "The time between two backups: 10 s to 1 day.",
+	"backup.keep":  "How long backups are kept: `every` to 3,650 days, as in `\"7d\"`. Beyond a day, one a day is kept. The newest is never removed.",
+	"backup.to":    "The URL `s3://BUCKET/PREFIX`. Credentials, region and endpoint come from AWS's usual variables and roles.",
+
 	"cluster":      "The cluster as a whole.",
 	"cluster.name": "A name that is only shown in messages.",
 
@@ -35,9 +40,10 @@ var descriptions = map[string]string{
 	"limits.request_timeout":     "Time within which every call is answered. At least 10 ms.",
 	"limits.scripting":           "Run Lua scripts. The leader's setting applies.",
 
-	"log":        "The log, which goes to standard error.",
-	"log.format": "The format of each line.",
-	"log.level":  "The least severe messages to log.",
+	"log":              "The log, which goes to standard error.",
+	"log.format":       "The format of each line.",
+	"log.level":        "The least severe messages to log.",
+	"log.status_every": "How often to log the node's status, as JSON whatever the format and level: 1 s to 1 h. See docs/monitoring.md.",
 
 	"node": "Each `[[node]]` is a member. Flags such as `--listen` override this node's entry, or define the node if the file lists " +
 		"none.",
@@ -63,6 +69,7 @@ var descriptions = map[string]string{
 	"peers.insecure":        "Allow peers beyond loopback without TLS. Anyone who reaches a peer port then controls the cluster.",
 	"peers.key":             "The unencrypted key of `peers.cert`.",
 	"peers.members":         "Up to 64 nodes, as in `--peers`. See docs/membership.md.",
+	"peers.init_once":       "Start a cluster without `limitd cluster init`, if the prefix of `backup.to` has never had one. See docs/discovery.md.",
 	"peers.secret_file":     "Cluster secrets, up to 64 KiB.",
 	"peers.voters": "How many voters the leader keeps. 0 means 3 with `peers.discover`, and otherwise that every node votes. See " +
 		"docs/discovery.md.",

@@ -19,8 +19,9 @@ const maxListedPeers = 64
 type Peers struct {
 	Members        []string `toml:"members"`  // [ID=]HOST[:PORT], instead of [[node]]
 	Discover       []string `toml:"discover"` // NAME[:PORT], instead of members
-	Voters         int      `toml:"voters"`   // 0: 3 with discover, and otherwise every node
-	Zones          []string `toml:"zones"`    // ZONE=CIDR, instead of each node's zone
+	InitOnce       bool     `toml:"init_once"`
+	Voters         int      `toml:"voters"` // 0: 3 with discover, and otherwise every node
+	Zones          []string `toml:"zones"`  // ZONE=CIDR, instead of each node's zone
 	SecretFile     string   `toml:"secret_file"`
 	CA             string   `toml:"ca"`
 	Cert           string   `toml:"cert"`

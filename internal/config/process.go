@@ -20,6 +20,8 @@ type TLS struct {
 type Log struct {
 	Level  string `toml:"level"`
 	Format string `toml:"format"`
+
+	StatusEvery Duration `toml:"status_every"` // 0: off
 }
 
 // Process holds what the node asks of the operating system.
@@ -41,6 +43,9 @@ func (c *Config) validateProcess(es *KeyErrors) {
 	}
 	if !slices.Contains(logFormats, c.Log.Format) {
 		es.add("log.format", "%.64q is unknown: use text or json", c.Log.Format)
+	}
+	if d := time.Duration(c.Log.StatusEvery); d != 0 && (d < time.Second || d > time.Hour) {
+		es.add("log.status_every", "%v is not from 1s to 1h", d)
 	}
 	if d := time.Duration(c.Process.StopTimeout); d < 10*time.Second || d > time.Hour {
 		es.add("process.stop_timeout", "%v is not from 10s to 1h", d)

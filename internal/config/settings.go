@@ -27,6 +27,10 @@ var Flags = []Setting{
 	{"node.peer_advertise", "peer-advertise", "`HOST[:PORT]` at which other nodes reach this node (default: its entry in --peers, or the host of --advertise)"},
 	{"peers.members", "peers", "`LIST` of all nodes, as [ID=]HOST[:PORT],...; bootstraps or joins their cluster"},
 	{"peers.discover", "discover", "DNS `NAME[:PORT]` of the nodes; joins their cluster, or waits for \"limitd cluster init\""},
+	{"peers.init_once", "init-once", "with --discover, start a cluster if the prefix of --backup-to has never had one"},
+	{"backup.to", "backup-to", "upload backups to the `URL` s3://BUCKET/PREFIX (default: off)"},
+	{"backup.every", "backup-every", "time between two backups: a `DURATION` from 10s to 1d (default 5m)"},
+	{"backup.keep", "backup-keep", "remove backups after this `DURATION`; beyond a day, one a day is kept (default 7d)"},
 	{"peers.voters", "voters", "keep `N` voters, and hold further nodes as spares (default: 3 with --discover, otherwise off)"},
 	{"node.zone", "zone", "`NAME` of this node's zone; with --discover or --voters, the votes are spread over the zones"},
 	{"peers.zones", "zones", "`LIST` of ZONE=CIDR,... in which the node finds its zone by its address, instead of --zone"},
@@ -54,6 +58,7 @@ var Flags = []Setting{
 	{"raft.log_store", "log-store", "log `STORE`, bolt or wal (default: the data directory's store, or " + cluster.NewStore + " in a new one)"},
 	{"raft.silence_timeout", "silence-timeout", "replace a leader that is silent for this `DURATION`, 100ms to 1m; 0 turns it off (default 300ms)"},
 	{"log.level", "log-level", "`LEVEL`: debug, info, warn or error (default info)"},
+	{"log.status_every", "status-every", "log the node's status as a line of JSON every `DURATION`, 1s to 1h (default: off)"},
 	{"log.format", "log-format", "`FORMAT`: text or json (default text)"},
 }
 

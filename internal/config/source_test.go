@@ -22,7 +22,7 @@ func TestFlagsOverVariablesOverFile(t *testing.T) {
 		values{"LIMITD_LOG_LEVEL": "error", "LIMITD_LIMITS_MAX_IDS": "6", "LIMITD_LISTEN": "127.0.0.1:9", "LIMITD_LIMITS_MAX_MEMORY": "10%", "LIMITD_PROCESS_SHORT_TIME_SLICES": "false"},
 		values{"log-level": "debug"})
 	c := r.Config
-	if err != nil || c.Log != (Log{"debug", "json"}) || c.Limits.MaxIDs != 6 || c.Limits.MaxMemory.Percent != 10 || c.Process.ShortTimeSlices ||
+	if err != nil || c.Log != (Log{Level: "debug", Format: "json"}) || c.Limits.MaxIDs != 6 || c.Limits.MaxMemory.Percent != 10 || c.Process.ShortTimeSlices ||
 		r.Self.RESP != "127.0.0.1:9" || c.Nodes[0].RESP != "127.0.0.1:6381" {
 		t.Errorf("%+v, %v", r, err)
 	}

@@ -19,6 +19,11 @@ func (d *Duration) UnmarshalText(text []byte) error {
 		*d = 0
 		return nil
 	}
+	digits, inDays := strings.CutSuffix(string(text), "d")
+	if days, err := strconv.ParseUint(digits, 10, 16); inDays && err == nil {
+		*d = Duration(days) * Duration(day)
+		return nil
+	}
 	v, err := time.ParseDuration(string(text))
 	if err != nil {
 		return fmt.Errorf(`%q is not a duration: write it like "200ms", "5s" or "1m30s"`, text)

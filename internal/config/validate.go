@@ -58,6 +58,7 @@ func (c *Config) Validate() error {
 	c.validateHTTP(&es)
 	c.validateModes(&es)
 	c.validateProcess(&es)
+	c.validateBackup(&es)
 	c.validateWebhooks(&es)
 	if len(es) == 0 {
 		return nil

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"io"
 	"os"
 
 	"limitd/cluster"
+	"limitd/internal/backup"
 	"limitd/internal/service/admin"
 )
 
@@ -16,6 +18,7 @@ type nodeAdmin struct {
 	node    *cluster.Node
 	change  func(cluster.Change) error
 	loading func() bool
+	bucket  *backup.Bucket // nil: none
 }
 
 func (a nodeAdmin) Status() admin.Status {
@@ -113,11 +116,15 @@ func (a nodeAdmin) Change(c admin.Change) error {
 
 func (a nodeAdmin) CreateUpload() (*os.File, error) { return a.node.CreateUpload() }
 
-func (a nodeAdmin) Init(lost []string, backup io.ReadSeeker, at int64) error {
+func (a nodeAdmin) Init(lost []string, from io.ReadSeeker, at int64) error {
 	if a.loading() {
 		return notNow{errors.New("the node is starting")}
 	}
-	err := a.node.InitWith(cluster.InitOptions{Lost: lost, Backup: backup, Time: at})
+	o := cluster.InitOptions{Lost: lost, Backup: from, Time: at}
+	if from == nil && a.bucket != nil {
+		o.Guard = initGuard{ctx: context.Background(), bucket: a.bucket, raftID: a.node.Status().RaftID, operator: true}
+	}
+	err := a.node.InitWith(o)
 	switch {
 	case errors.Is(err, cluster.ErrClusterExists):
 		return admin.ErrClusterExists

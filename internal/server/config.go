@@ -25,6 +25,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		Discover:          resolver(cfg.Peers.DiscoverNames(self)),
 		Voters:            cfg.Peers.Voters,
 		StopTimeout:       time.Duration(cfg.Process.StopTimeout),
+		FinalBackup:       cfg.Backup.To != "",
 		NonVoter:          join.NonVoter,
 		DataDir:           self.Data,
 		Insecure:          cfg.Peers.Insecure,

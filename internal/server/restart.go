@@ -34,6 +34,7 @@ func (s *server) closeForRestart(o Options, r cluster.Restart) (Options, error) 
 	if cfg := s.reloaded.Load(); cfg != nil { // a password that was removed must not return
 		o.Config = *cfg
 	}
+	s.endChores()
 	s.hooks.Close()
 	s.closeFrontEnds()
 	healthy := r.Recover || s.node.Status().WasReady

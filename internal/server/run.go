@@ -11,11 +11,11 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
+
 	"limitd/cluster"
 	"limitd/internal/config"
 	"limitd/proc/timeslice"
-
-	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 // Options configures a node.
@@ -29,7 +29,8 @@ type Options struct {
 	Level   *slog.LevelVar                  // of Log
 	Reload  func() (config.Resolved, error) // reads the configuration again, on SIGHUP
 
-	FeatureLevel int // see [cluster.Config]
+	StatusLog    *slog.Logger // in JSON; needed with log.status_every
+	FeatureLevel int          // see [cluster.Config]
 
 	carried carried
 }
@@ -95,6 +96,7 @@ func runOnce(ctx context.Context, o *Options, signals, hangups <-chan os.Signal)
 	}
 	done := make(chan struct{})
 	defer close(done)
+	defer s.endChores()
 	go s.reloadOn(hangups, done, *o)
 	go s.addMembers(o.carried.Joins)
 	end := s.await(ctx, signals, s.stop)

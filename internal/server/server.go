@@ -3,6 +3,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 
 	"limitd/cluster"
 	"limitd/internal/api/envoy"
+	"limitd/internal/backup"
 	"limitd/internal/base/certs"
 	"limitd/internal/base/osutil"
 	"limitd/internal/config"
@@ -50,6 +52,10 @@ type server struct {
 	removed chan removal  // the node is no member any more: it is to stop in order
 	failed  chan error    // a *FatalError, or why the node cannot go on for other reasons
 
+	bucket      *backup.Bucket // nil: no backups
+	stopTimeout time.Duration
+	endChores   func() // see startChores
+
 	restarts chan cluster.Restart
 	reloaded atomic.Pointer[config.Config] // by the latest SIGHUP; nil: none
 
@@ -67,7 +73,7 @@ type removal struct {
 }
 
 func newServer(log *slog.Logger) *server {
-	return &server{log: log, removed: make(chan removal, 1), failed: make(chan error, 2), restarts: make(chan cluster.Restart, 1)}
+	return &server{log: log, endChores: func() {}, removed: make(chan removal, 1), failed: make(chan error, 2), restarts: make(chan cluster.Restart, 1)}
 }
 
 // openServer opens the node's data, joins its peers and accepts clients.
@@ -84,6 +90,10 @@ func openServer(o Options) (*server, error) {
 	s.caps, err = fitClients(o)
 	if err != nil {
 		return nil, err
+	}
+	s.stopTimeout = time.Duration(cfg.Process.StopTimeout)
+	if cfg.Backup.To != "" {
+		s.bucket, _ = backup.New(cfg.Backup.To) // it has been validated
 	}
 	cc := s.clusterConfig(cfg, self, o.Join)
 	cc.MaxMemory, cc.Version, cc.Endpoints = maxMemory, o.Version, endpoints(self)
@@ -144,7 +154,23 @@ func openServer(o Options) (*server, error) {
 		return nil, errors.Join(err, s.resp.Close(), s.node.Close())
 	}
 	log.Info("serving", "resp", self.RESP, "peer", self.Peer, "data", self.Data, "cluster", cfg.Cluster.Name, "role", s.node.Status().Role, "version", o.Version, "peer_advertise", self.Member().Peer, "peer_tls", cc.TLS != nil)
+	s.startChores(o, maxMemory)
 	return s, nil
+}
+
+// startChores starts the optional work in the background.
+func (s *server) startChores(o Options, maxMemory int64) {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.endChores = cancel
+	if s.bucket != nil {
+		go s.keepBackingUp(ctx, o.Config.Backup)
+	}
+	if o.Config.Peers.InitOnce {
+		go s.initOnce(ctx)
+	}
+	if every := time.Duration(o.Config.Log.StatusEvery); every > 0 {
+		go s.logStatus(ctx, o.StatusLog, every, maxMemory)
+	}
 }
 
 // newService returns the service that all front ends of the node share.
@@ -196,6 +222,7 @@ func (s *server) admin() nodeAdmin {
 		node:    s.node,
 		change:  func(c cluster.Change) error { return s.change(c, s.node.Change) },
 		loading: s.loading.Load,
+		bucket:  s.bucket,
 	}
 }
 
@@ -235,10 +262,13 @@ func (s *server) accept(ln net.Listener, mode resp.Mode) {
 // stop hands over its vote and leadership, answers for the rest of the grace, drains clients,
 // and closes the rooms.
 func (s *server) stop() error {
-	s.node.Retire()
+	deadline := time.Now().Add(s.stopTimeout)
+	handedOver := s.node.TryRetire()
+	finalBackup := !handedOver && s.bucket != nil
+	s.endChores()
 	s.http.stopping.Store(true)
 	s.hooks.Close()
-	if s.node.Leading() && s.node.Status().Voters > 1 {
+	if s.node.Leading() && s.node.Status().Voters > 1 && !finalBackup {
 		s.handOver(time.After(grace))
 	}
 	var drained sync.WaitGroup
@@ -248,6 +278,9 @@ func (s *server) stop() error {
 	drained.Wait()
 	s.limiter.Close()
 	s.node.AnnounceStop()
+	if finalBackup {
+		return s.closeWithBackup(deadline)
+	}
 	if err := s.node.Close(); err != nil {
 		return fmt.Errorf("close node: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/internal/auth"
+	"limitd/internal/request"
 )
 
 // Each download holds a copy of the state on the node's disk.
@@ -70,6 +71,12 @@ func (b *Backup) Read(p []byte) (int, error) {
 func (b *Backup) Close() {
 	b.idle.Stop()
 	b.release()
+}
+
+// ConfirmBackup records that this cluster's backup of a cluster time is stored safely.
+func (s *Service) ConfirmBackup(u *auth.User, taken int64) error {
+	_, err := s.Run(u, command(&request.ConfirmBackup{Time: taken}))
+	return err
 }
 
 // LastBackup returns the cluster time of the newest confirmed backup that this node knows, or 0.

@@ -46,6 +46,8 @@ type Config struct {
 	Zone string
 	// StopTimeout bounds cluster.Node.Retire. The default is DefaultStopTimeout.
 	StopTimeout time.Duration
+	// FinalBackup makes cluster.Node.Retire leave a third of StopTimeout for a backup, if no member stays.
+	FinalBackup bool
 
 	// Join asks a running cluster to take in this node, which waits under RaftID. It is
 	// called while the data directory is empty, again and again until it returns nil or an

@@ -30,8 +30,17 @@ var ErrClusterExists = errors.New("a cluster already exists")
 // InitOptions are those of cluster.Node.InitWith.
 type InitOptions struct {
 	Backup io.ReadSeeker
-	Lost   []string // IP addresses not to wait for, because the operator knows that no node runs there
-	Time   int64    // the present cluster time, which a new shard takes from its source; 0: by the wall clocks
+	Lost   []string  // IP addresses not to wait for, because the operator knows that no node runs there
+	Time   int64     // the present cluster time, which a new shard takes from its source; 0: by the wall clocks
+	Guard  InitGuard // may be nil
+}
+
+// InitGuard can refuse a cluster for reasons that the nodes do not know.
+type InitGuard interface {
+	// Check is called once the voters are found, and before they are bound to this founder.
+	Check() error
+	// Claim is called last, when all have consented.
+	Claim() error
 }
 
 // InitWith starts a cluster whose voters are the discovered nodes. It does not wait for a leader.
@@ -56,6 +65,11 @@ func (ms *Manager) InitWith(o InitOptions) error {
 			return fmt.Errorf("invalid backup: %w", err)
 		}
 	}
+	if o.Guard != nil {
+		if err := o.Guard.Check(); err != nil {
+			return err
+		}
+	}
 	var first raft.Configuration
 	for _, s := range nodes {
 		at := o.Time
@@ -66,6 +80,11 @@ func (ms *Manager) InitWith(o InitOptions) error {
 			return err
 		}
 		first.Servers = append(first.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.RaftID), Address: raft.ServerAddress(s.Peer)})
+	}
+	if o.Guard != nil {
+		if err := o.Guard.Claim(); err != nil {
+			return err
+		}
 	}
 	if !ms.joining.found() {
 		return ErrClusterExists // it has just invited this node

@@ -16,30 +16,44 @@ import (
 const ShrinkTime = 8 * time.Second
 
 // Retire marks this node as stopping, and waits for up to Config.StopTimeout until the quorum does not need it.
-func (ms *Manager) Retire() {
+// It reports whether the node has given up on that, so that its data may have no other copy soon.
+func (ms *Manager) Retire() (stranded bool) {
 	ms.retiring.Store(true)
 	if !ms.InPool() {
-		return
+		return false
 	}
 	ms.Log.Info("waiting for the votes of stopping nodes to move to spares", "at_most", ms.Cfg.StopTimeout)
 	deadline := time.Now().Add(ms.Cfg.StopTimeout)
 	// The first pause lets a promotion that is under way finish, and other nodes get their signals.
 	for pause := env.CheckEvery; ms.Life.Sleep(pause); pause = pollEvery {
-		if ms.Life.IsHalted() || ms.removed.reason() != nil || !ms.InPool() || ms.mayStop() {
-			return
+		if ms.Life.IsHalted() || ms.removed.reason() != nil || !ms.InPool() {
+			return false
+		}
+		members, settled, someStay := ms.askPool()
+		if settled && votes.MayStop(cmp.Or(ms.replica.Pool().Voters, ms.Cfg.Voters), members) {
+			return false
+		}
+		left := time.Until(deadline)
+		if ms.Cfg.FinalBackup && left < ms.Cfg.StopTimeout/3 && !someStay {
+			ms.Log.Warn("no node can take over; stopping for a final backup", "time_left", left.Round(time.Second))
+			return true
 		}
 		// A listed node returns with its disk, so its cluster keeps all voters and waits for it.
-		ms.overdue.Store(ms.Cfg.Discover != nil && time.Until(deadline) < ShrinkTime)
-		if time.Now().After(deadline) {
+		ms.overdue.Store(ms.Cfg.Discover != nil && left < ShrinkTime)
+		if left < 0 {
 			ms.Log.Warn("the votes did not move to spares in time; stopping anyway", "waited", ms.Cfg.StopTimeout, "raise", "--stop-timeout")
-			return
+			return true
 		}
 	}
+	return false
 }
 
-// mayStop asks all members anew. Each node reports that it is stopping before it asks, so of two
+// askPool asks all members anew. settled says that a leader has committed their configuration, and
+// someStay that one has answered which is not stopping.
+//
+// Each node reports that it is stopping before it asks, so of two
 // that stop together, at least one knows of the other.
-func (ms *Manager) mayStop() bool {
+func (ms *Manager) askPool() (members []votes.Member, settled, someStay bool) {
 	config, _ := ms.replica.NewestConfiguration()
 	var addrs []string
 	for _, s := range config.Servers {
@@ -48,7 +62,6 @@ func (ms *Manager) mayStop() bool {
 	answered := map[string]*peerview.Status{ms.Self().Peer: new(ms.node.OwnStatus())}
 	ms.peers.AskAll(addrs, answered)
 
-	settled := false
 	statuses := map[string]*peerview.Status{}
 	for _, s := range answered {
 		if s == nil {
@@ -59,20 +72,22 @@ func (ms *Manager) mayStop() bool {
 			settled = true
 		}
 	}
-	if now, _ := ms.replica.NewestConfiguration(); !settled || now.Index != config.Index {
-		return false
+	if now, _ := ms.replica.NewestConfiguration(); now.Index != config.Index {
+		settled = false
 	}
-	var members []votes.Member
 	for _, s := range config.Servers {
 		spare := ms.replica.IsSpare(s)
 		if s.Suffrage != raft.Voter && !spare {
 			continue
 		}
 		status, reachable := statuses[string(s.ID)]
+		if reachable && !status.Stopping {
+			someStay = true
+		}
 		if reachable && !spare && !status.Stopping {
 			reachable = status.Current // a voter that answers may still be unable to replicate
 		}
 		members = append(members, votes.Member{Voter: !spare, Reachable: reachable, Stopping: reachable && status.Stopping})
 	}
-	return votes.MayStop(cmp.Or(ms.replica.Pool().Voters, ms.Cfg.Voters), members)
+	return members, settled, someStay
 }

@@ -90,7 +90,7 @@ func newSnapshotInspect(c *remote) *cobra.Command {
 		Use:   "inspect FILE",
 		Short: "Verify a snapshot file and summarize its contents",
 		Long: `Verify a snapshot file and summarize its contents. No server is needed.
-With -, it reads standard input.
+With -, it reads standard input. FILE may be an S3 URL, as for "snapshot restore".
 
 Snapshots of one cluster with the same last_batch have the same sha256.`,
 		Example: "  limitd snapshot inspect backup.snapshot",
@@ -110,7 +110,7 @@ Snapshots of one cluster with the same last_batch have the same sha256.`,
 
 // inspectSnapshot reads a stream to its end; damage anywhere in it is an error.
 func inspectSnapshot(cmd *cobra.Command, file string) ([]cmdutil.Pair, error) {
-	f, _, err := cmdutil.OpenInput(cmd, file)
+	f, err := cmdutil.OpenBackup(cmd, file)
 	if err != nil {
 		return nil, err
 	}

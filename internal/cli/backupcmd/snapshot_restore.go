@@ -3,7 +3,6 @@ package backupcmd
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/cluster"
+	"limitd/internal/backup/s3"
 	"limitd/internal/base/osutil"
 	"limitd/internal/cli/cmdutil"
 	"limitd/internal/config"
@@ -32,12 +32,13 @@ needed. The cluster gets a new ID, so it rejects the nodes of the old one.
 The directory must be new. The node is the only voter; others --join it with empty
 directories. Charges made after the snapshot are lost.
 
-If FILE is -, the snapshot is read from standard input.`,
+If FILE is -, the snapshot is read from standard input. It may also be the S3 URL of
+a backup, or s3://BUCKET/PREFIX for the newest that --backup-to has made.`,
 		Example: `  limitd snapshot restore backup.snapshot --data-dir limitd-data/n1 --node n1 --config cluster.toml
   limitd snapshot restore backup.snapshot --data-dir limitd-data --node n1`,
 		Args: cmdutil.WithUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.run(cmd.InOrStdin(), cmd.OutOrStdout(), args[0], c.JSON)
+			return f.run(cmd, args[0], c.JSON)
 		},
 	}
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", "", "new data `DIRECTORY`")
@@ -52,17 +53,13 @@ If FILE is -, the snapshot is read from standard input.`,
 	return cmd
 }
 
-func (f restoreFlags) run(in io.Reader, out io.Writer, file string, json bool) error {
+func (f restoreFlags) run(cmd *cobra.Command, file string, json bool) error {
+	out := cmd.OutOrStdout()
 	self, store, next, err := f.resolve()
 	if err != nil {
 		return err
 	}
-	var s cluster.Survey
-	if file == "-" {
-		s, err = cluster.RestoreFrom(in, "standard input", f.dataDir, self, store)
-	} else {
-		s, err = cluster.RestoreDir(file, f.dataDir, self, store)
-	}
+	s, err := f.restore(cmd, file, self, store)
 	if err != nil {
 		return err
 	}
@@ -83,6 +80,21 @@ func (f restoreFlags) run(in io.Reader, out io.Writer, file string, json bool) e
 	}
 	_, err = fmt.Fprintf(out, "\n%s", next)
 	return err
+}
+
+func (f restoreFlags) restore(cmd *cobra.Command, file string, self cluster.Member, store string) (cluster.Survey, error) {
+	if file == "-" {
+		return cluster.RestoreFrom(cmd.InOrStdin(), "standard input", f.dataDir, self, store)
+	}
+	if !s3.IsURL(file) {
+		return cluster.RestoreDir(file, f.dataDir, self, store)
+	}
+	in, err := cmdutil.OpenBackup(cmd, file)
+	if err != nil {
+		return cluster.Survey{}, err
+	}
+	defer in.Close()
+	return cluster.RestoreFrom(in, file, f.dataDir, self, store)
 }
 
 // resolve is the node as it will be started, its log store, and the lines that start it and the others.

@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,10 +22,12 @@ name leads to exactly --voters empty nodes, and makes those the voters. If a clu
 exists, it says so and changes nothing.
 
 Run it by hand, once. In a startup script, it would hide the loss of all disks
-behind a new, empty cluster.
+behind a new, empty cluster. "limitd serve --init-once" is safe there. Nodes with
+--backup-to refuse to start an empty cluster while their bucket has backups.
 
 With --from, the cluster starts with the state of a backup, and the command fails if
 a cluster exists. If a node has survived with its data, use "limitd cluster recover".
+The URL s3://BUCKET/PREFIX stands for the newest backup that --backup-to has made.
 
 An address of the name that does not answer makes the command wait, because a cluster
 may be running there. If no node does, as in a dead zone, pass the address to --lost.`,
@@ -38,10 +39,8 @@ may be running there. If no node does, as in a dead zone, pass the address to --
 				return fmt.Errorf("--timeout %v: must be positive", timeout)
 			}
 			var backup io.Reader
-			if from == "-" {
-				backup = cmd.InOrStdin()
-			} else if cmd.Flags().Changed("from") { // an empty variable in a script must not give an empty cluster
-				file, err := os.Open(from)
+			if cmd.Flags().Changed("from") { // an empty variable in a script must not give an empty cluster
+				file, err := cmdutil.OpenBackup(cmd, from)
 				if err != nil {
 					return fmt.Errorf("--from: %w", err)
 				}
@@ -63,7 +62,7 @@ may be running there. If no node does, as in a dead zone, pass the address to --
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "", "start from the backup in `FILE`; - is standard input")
+	cmd.Flags().StringVar(&from, "from", "", "start from the backup in `FILE`, or at an S3 URL; - is standard input")
 	cmd.Flags().StringSliceVar(&lost, "lost", nil, "IP `ADDRESSES` of the name at which no node runs any more, separated by commas")
 	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "give up after `DURATION`, with exit code 2")
 	return cmd

@@ -1,0 +1,101 @@
+// Package backup keeps a cluster's backups under a prefix of an S3 bucket, and chooses the one to restore.
+//
+// An object's name says all that is needed for that choice, so there is no index that could disagree with
+// the objects. The prefix also has a marker, which says that a cluster has existed. See FORMAT.md.
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"limitd/internal/backup/s3"
+	"limitd/snapshot"
+)
+
+// Bucket is the prefix that holds the backups. It is safe for concurrent use.
+type Bucket struct{ objects *s3.Prefix }
+
+// New takes a URL of the form s3://BUCKET/PREFIX. It makes no request.
+func New(location string) (*Bucket, error) {
+	if strings.HasSuffix(location, suffix) {
+		return nil, errors.New("give a prefix, and not the name of a backup")
+	}
+	objects, err := s3.Parse(location)
+	if err != nil {
+		return nil, err
+	}
+	return &Bucket{objects}, nil
+}
+
+// String returns the URL, which ends in a slash.
+func (b *Bucket) String() string { return b.objects.String() }
+
+// Upload verifies a backup, stores it and reads it back. source is the cluster from which its cluster was restored, or "".
+func (b *Bucket) Upload(ctx context.Context, file io.ReaderAt, source string) (name string, _ snapshot.Info, _ error) {
+	hash := sha256.New()
+	info, err := snapshot.Inspect(io.TeeReader(io.NewSectionReader(file, 0, 1<<62), hash))
+	if err != nil {
+		return "", info, fmt.Errorf("verify the backup: %w", err)
+	}
+	if info.Header.ClusterID == [16]byte{} {
+		return "", info, errors.New("this node does not have its cluster's state yet")
+	}
+	name = newName(info, source)
+	content := s3.Content{SectionReader: io.NewSectionReader(file, 0, info.Bytes), SHA256: [sha256.Size]byte(hash.Sum(nil))}
+	if err := b.objects.Put(ctx, name, content); err != nil {
+		return "", info, err
+	}
+	return name, info, b.readBack(ctx, name, content.SHA256[:])
+}
+
+// readBack deletes an object that differs from its upload. One that cannot be read stays, because it may be a final backup.
+func (b *Bucket) readBack(ctx context.Context, name string, want []byte) error {
+	body, err := b.objects.Get(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	hash := sha256.New()
+	if _, err := io.Copy(hash, body); err != nil {
+		return fmt.Errorf("read %s%s: %w", b, name, err)
+	}
+	if !bytes.Equal(hash.Sum(nil), want) {
+		return errors.Join(fmt.Errorf("%s%s differs from what was uploaded", b, name), b.objects.Delete(ctx, name))
+	}
+	return nil
+}
+
+// maxRemovals bounds the work of one Prune, so that it does not postpone the next backup.
+const maxRemovals = 100
+
+// Prune removes the expired backups of the cluster that has just uploaded the one named safe.
+func (b *Bucket) Prune(ctx context.Context, safe string, keep time.Duration) error {
+	objects, err := b.objects.List(ctx)
+	if err != nil {
+		return err
+	}
+	names := expired(entries(objects), safe, keep)
+	for _, name := range names[:min(len(names), maxRemovals)] {
+		if err := b.objects.Delete(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Newest returns the newest whole backup of a cluster. Its name is empty if there is none.
+func (b *Bucket) Newest(ctx context.Context, clusterID string) (newest Entry, _ error) {
+	objects, err := b.objects.List(ctx)
+	for _, e := range entries(objects) {
+		if e.whole && e.Cluster == clusterID {
+			newest = e
+		}
+	}
+	return newest, err
+}
