@@ -64,7 +64,7 @@ func Start(t *testing.T) *Server {
 		status, _ := framework.Fetch(direct.String() + "/status")
 		return status == http.StatusOK
 	})
-	s.Write("ready", "yes")
+	s.Write("ready", strings.Repeat("x", 1<<20)) // this waits until the bucket has volumes
 	return s
 }
 
