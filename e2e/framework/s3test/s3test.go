@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -48,14 +49,16 @@ type Server struct {
 func Start(t *testing.T) *Server {
 	dir, ports := t.TempDir(), framework.ReservePorts(t, 8)
 	args := []string{
-		"server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.volumeSizeLimitMB=256", "-volume.max=32",
+		"server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.volumeSizeLimitMB=2048", "-volume.max=32",
 		"-filer.localSocket=filer.sock", "-s3", "-s3.ip.bind=127.0.0.1", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock",
 		"-s3.config=" + framework.TempFile(t, "s3.json", identities),
 	}
 	for i, part := range []string{"s3", "filer", "master", "volume"} {
 		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[4+i]))
+		t.Cleanup(func() { os.Remove(fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", part, ports[4+i])) })
 	}
-	framework.LaunchProgram(t, testenv.Program(t, "weed"), isolated, dir, "weed", args...)
+	env := append(slices.Clip(isolated), "WEED_MASTER_VOLUME_GROWTH_COPY_1=1") // a second volume would hold up writes for 15 s
+	framework.LaunchProgram(t, testenv.Program(t, "weed"), env, dir, "weed", args...)
 	direct, ln := &url.URL{Scheme: "http", Host: framework.Addr(ports[0])}, nettest.Listen(t)
 	s := &Server{URL: "http://" + ln.Addr().String(), t: t, files: "http://" + framework.Addr(ports[1]) + "/buckets/" + Bucket + "/"}
 	s.s3 = httputil.NewSingleHostReverseProxy(direct)
@@ -64,7 +67,7 @@ func Start(t *testing.T) *Server {
 		status, _ := framework.Fetch(direct.String() + "/status")
 		return status == http.StatusOK
 	})
-	s.Write("ready", strings.Repeat("x", 1<<20)) // this waits until the bucket has volumes
+	s.Write("ready", "yes") // this creates the bucket and its volume
 	return s
 }
 
