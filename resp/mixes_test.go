@@ -57,6 +57,7 @@ func TestMixesOfFeatures(t *testing.T) {
 		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "copied in a pause", "resumed", "admitted regionally",
 		"charged on expiry", "charged on expiry at full memory", "charged on expiry after an edit", "job committed late",
 		"called a shared function", "called a tenant's function", "function rolled back",
+		"transaction ran", "transaction met a change", "transaction without a quorum", "transaction without room", "backup confirmed at full memory",
 		"resent by the follower", "resent by the proxy", "resent at full memory", "resent in a later window", "resent without a quorum",
 	} {
 		if seen[situation] == 0 {
@@ -69,6 +70,7 @@ var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
 	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate, (*mix).viewKeys, (*mix).callFunction},
 	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).export, (*mix).provide, (*mix).moveSwitch, (*mix).startJob, (*mix).endJob, (*mix).edge, (*mix).loseReplies, (*mix).proxy},
+	[]func(*mix){(*mix).watchWindow, (*mix).confirmBackup},
 )
 
 const mixWindow = time.Minute

@@ -9,12 +9,13 @@ import (
 // Redis refuses a transaction that it cannot run while it queues the commands. limitd knows only at EXEC,
 // and phpredis 5 ignores an error there: it waits for the array, or in a pipeline returns an empty one.
 
-// exposeFailedExec makes such a client notice the error out[start:], and returns where that then begins.
-// After a lone EXEC, the connection closes. In a pipeline, the error of an outage replaces the last QUEUED.
+// exposeFailedExec makes such a client notice an outage's error at out[start:], and returns where that then begins.
+// After a lone EXEC, the connection closes. In a pipeline, the error replaces the last QUEUED.
 // INDOUBT must not, because an error there says that nothing has run.
 func (c *client) exposeFailedExec(out []byte, start int, status limiter.Status) ([]byte, int) {
 	reply := out[start:]
-	if !c.mayIgnore(reply) {
+	inOutage := triggersResend(status) || status == limiter.InDoubt || status == limiter.Busy
+	if !inOutage || !c.mayIgnore(reply) {
 		return out, start
 	}
 	if c.batch.loneExec {

@@ -19,7 +19,7 @@ func TestFailedExecClosesOnlyIfItCameAlone(t *testing.T) {
 				s.feed(script("MULTI;DEL bad"))
 				out, err := s.feed(input)
 				queued := text == "DEL a;EXEC" && !triggersResend(status)
-				if strings.Contains(out, "QUEUED") != queued || !strings.Contains(out, status.Error()) || (err != nil) != closes {
+				if strings.Contains(out, "QUEUED") != queued || !strings.Contains(out, status.Error()) || (err != nil) != (closes && status != limiter.OOM) {
 					t.Errorf("%q: replied %q, and ended with %v", input, out, err)
 				}
 			}

@@ -28,6 +28,8 @@ const (
 	droppedAfter = 2 * defaultSilence
 	// Dials that are unlikely to help are spread over spreadPerProxy for each proxy of the cluster, up to longestSpread.
 	spreadPerProxy, longestSpread = 30 * time.Millisecond, time.Minute
+	// In an outage, each sweep counts as sweepWorth of that. So a busy proxy does not wait long for a survivor that stays cut off.
+	sweepWorth = quietSweeps / 2
 	// sampleEvery is how often an address is dialled while mustSample holds.
 	sampleEvery = 200 * time.Millisecond
 )
@@ -154,7 +156,7 @@ func (ns *nodes) dialIsDue(a *address) bool {
 	switch {
 	case a.dial.ended.IsZero():
 		return true
-	case a.dial.tries > 0 && since < ns.spread(a) && ns.survivorWatches():
+	case a.dial.tries > 0 && max(since, time.Duration(ns.sweeps-a.dial.sweep)*sweepWorth) < ns.spread(a) && ns.survivorWatches():
 		return false
 	case a.dial.redial:
 		return true

@@ -88,9 +88,11 @@ func TestLargeFleetSpreadsOnlyTheDialsThatAreUnlikelyToHelp(t *testing.T) {
 		up     link.Status // of another node
 		last   *node
 		dial   dialRecord
+		sweeps uint64
 		spread bool
 	}{
 		"a dead node beside a survivor":     {up: survivor, dial: dialRecord{tries: 1}, spread: true},
+		"the same for a busy proxy":         {up: survivor, dial: dialRecord{tries: 1}, sweeps: 15},
 		"a link that has just broken":       {up: survivor},
 		"a dead node beside an empty one":   {up: link.Status{Process: "p"}, dial: dialRecord{tries: 1}},
 		"a dead node beside the leader":     {up: link.Status{Role: link.Leader}, dial: dialRecord{tries: 1}},
@@ -100,6 +102,7 @@ func TestLargeFleetSpreadsOnlyTheDialsThatAreUnlikelyToHelp(t *testing.T) {
 	} {
 		for proxies, want := range map[int]bool{20: true, 2000: !c.spread} {
 			ns, up := idleNodes(), &node{status: c.up}
+			ns.sweeps = c.sweeps
 			up.status.Proxies = proxies
 			up.via.Store(&address{last: up})
 			ns.byKey["p"] = up
