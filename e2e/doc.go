@@ -8,7 +8,7 @@
 //	            e2e          the manual's commands and code
 //	failover    e2e          kills, pauses, restarts and upgrades under load
 //	membership  e2e          creating, growing, shrinking and recovering a cluster
-//	storage     e2e          backups, damaged files and failing disks
+//	storage     e2e          backups in files and S3, damaged files and failing disks
 //	frontend    e2e          the command line, the protocols and the console
 //	sdk         sdk          each SDK, with the scenarios of sdk/README.md
 //	compat      compat       every release, built from Git history

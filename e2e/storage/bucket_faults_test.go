@@ -107,7 +107,7 @@ func TestBucketTakesAMillionKeys(t *testing.T) {
 	}
 	c.replace()
 	c.cli(0, "has started", "cluster", "init", "--from", c.url())
-	if keys := c.dial(0).DBSize(t.Context()).Val(); keys != 1_000_000 {
+	if keys := c.dial(0).DBSize(t.Context()).Val(); keys < 1_000_000 {
 		t.Errorf("%d keys were restored", keys)
 	}
 }

@@ -67,8 +67,9 @@ func (c *bucketCluster) awaitLog(text string, times int) {
 }
 
 func (c *bucketCluster) dial(i int) framework.Client {
-	framework.AwaitReady(c.t, framework.Addr(c.ports[i]))
-	return framework.Dial(c.t, framework.Addr(c.ports[i]))
+	client := framework.Dial(c.t, framework.Addr(c.ports[i]))
+	framework.Eventually(c.t, time.Minute, "the cluster serves", func() bool { return client.IncrBy(c.t.Context(), "ready", 0).Err() == nil })
+	return client
 }
 
 // stopUnderLoad stops the nodes a second apart, and returns the highest count that any has acknowledged.

@@ -57,8 +57,7 @@ func Start(t *testing.T) *Server {
 		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[4+i]))
 		t.Cleanup(func() { os.Remove(fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", part, ports[4+i])) })
 	}
-	env := append(slices.Clip(isolated), "WEED_MASTER_VOLUME_GROWTH_COPY_1=1") // a second volume would hold up writes for 15 s
-	framework.LaunchProgram(t, testenv.Program(t, "weed"), env, dir, "weed", args...)
+	weed := framework.LaunchProgram(t, testenv.Program(t, "weed"), isolated, dir, "weed", args...)
 	direct, ln := &url.URL{Scheme: "http", Host: framework.Addr(ports[0])}, nettest.Listen(t)
 	s := &Server{URL: "http://" + ln.Addr().String(), t: t, files: "http://" + framework.Addr(ports[1]) + "/buckets/" + Bucket + "/"}
 	s.s3 = httputil.NewSingleHostReverseProxy(direct)
@@ -67,7 +66,8 @@ func Start(t *testing.T) *Server {
 		status, _ := framework.Fetch(direct.String() + "/status")
 		return status == http.StatusOK
 	})
-	s.Write("ready", "yes") // this creates the bucket and its volume
+	s.Write("ready", "yes")               // this creates the bucket
+	weed.AwaitLog("Registered Volume 2 ") // a new server holds up further writes for 15 s, until it adds that
 	return s
 }
 
