@@ -83,7 +83,7 @@ func wantInitError(t *testing.T, err error, passes bool, text string) {
 
 func TestInit(t *testing.T) {
 	t.Parallel()
-	runVirtual(t, "needs exactly the voters, and nothing starts without it", func(t *testing.T) {
+	runVirtual(t, "needs all the voters, and nothing starts without it", func(t *testing.T) {
 		f := newFleet(t, 2)
 		founder := f.nodes[0]
 		wantInitError(t, founder.Init(nil), true, "leads to 2")
@@ -96,7 +96,6 @@ func TestInit(t *testing.T) {
 			}
 		}
 		extra := f.launch()
-		wantInitError(t, founder.Init(nil), true, "leads to 4")
 		f.restart(extra, func(c *Config) { c.Voters = 5 })
 		wantInitError(t, founder.Init(nil), false, "same --discover and --voters")
 		f.restart(extra, func(c *Config) { c.NonVoter = true })
@@ -110,6 +109,9 @@ func TestInit(t *testing.T) {
 		}
 		f.awaitMembers(f.nodes, f.nodes[:3]...)
 	})
+	runVirtual(t, "refuses more nodes than DNS may show", func(t *testing.T) {
+		wantInitError(t, newFleet(t, 8).nodes[0].Init(nil), true, "scale down to 3")
+	})
 	runVirtual(t, "waits for a silent address, which may have the cluster", func(t *testing.T) {
 		f := newFleet(t, 3)
 		founder := f.launch(discovers(f.nodes...))
@@ -117,8 +119,8 @@ func TestInit(t *testing.T) {
 		wantInitError(t, founder.Init(nil), true, "not every node could be asked")
 	})
 	runVirtual(t, "on all nodes at once makes one cluster", func(t *testing.T) {
-		f := newFleet(t, 3)
-		founders := make(chan *testNode, 3)
+		f := newFleet(t, 6)
+		founders := make(chan *testNode, 6)
 		var all sync.WaitGroup
 		for _, tn := range f.nodes {
 			all.Go(func() {
@@ -131,7 +133,13 @@ func TestInit(t *testing.T) {
 		if len(founders) != 1 {
 			t.Fatalf("%d founders", len(founders))
 		}
-		f.awaitVoters(f.nodes...)
+		put(t, f.leader(), "kept")
+		for _, tn := range f.nodes {
+			tn.awaitRole("spare", "follower", "leader")
+		}
+		if n := f.leader().Status().Voters; n != 3 {
+			t.Errorf("%d voters", n)
+		}
 	})
 	runVirtual(t, "has one founder, even after a restart", func(t *testing.T) {
 		f := newFleet(t, 3)
@@ -180,7 +188,7 @@ func TestInit(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		f := newFleet(t, 3)
+		f := newFleet(t, 4)
 		wantInitError(t, f.nodes[0].Init(bytes.NewReader(backup[:len(backup)-1])), false, "invalid backup")
 		if err := f.nodes[1].Init(bytes.NewReader(backup)); err != nil {
 			t.Fatal(err)
@@ -191,7 +199,6 @@ func TestInit(t *testing.T) {
 			f.restart(tn)
 			eventually(t, "the state", func() bool { return has(tn, "kept") && has(tn, "new") })
 		}
-		f.awaitVoters(f.nodes...)
 		f.launchSpare()
 
 		survivor.cfg.Discover = f.resolve

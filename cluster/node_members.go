@@ -28,7 +28,7 @@ func (n *Node) FoundingWait() time.Duration {
 	return n.cfg.FoundingWait
 }
 
-// Init starts a cluster whose voters are the nodes that Config.Discover leads to. Its state is that
+// Init starts a cluster of the nodes that Config.Discover leads to. Its state is that
 // of backup, or empty if that is nil. Init does not wait for a leader. An error that wraps
 // [ErrNotNow] says which nodes are missing.
 func (n *Node) Init(backup io.ReadSeeker) error { return n.InitWith(InitOptions{Backup: backup}) }

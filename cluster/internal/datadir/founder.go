@@ -33,3 +33,9 @@ func AcceptFounder(dir, raftID string) (accepted string, err error) {
 	}
 	return accepted, nil
 }
+
+// HasFounder reports whether AcceptFounder may have stored an ID.
+func HasFounder(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, founderFile))
+	return !errors.Is(err, fs.ErrNotExist)
+}

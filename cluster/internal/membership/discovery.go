@@ -21,7 +21,11 @@ import (
 // machines, or to none. So an empty node joins the cluster that it finds there, but never concludes
 // that there is none: only an operator does, with Node.Init.
 
-const waitReminder = time.Minute
+const (
+	waitReminder = time.Minute
+	// partialAnswer is the number of addresses from which a name may have further ones. Route 53 gives eight at most.
+	partialAnswer = 8
+)
 
 // neighbours is what answers at the discovered addresses.
 type neighbours struct {

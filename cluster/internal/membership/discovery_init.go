@@ -20,9 +20,9 @@ import (
 )
 
 // The node that an operator asks to start a cluster is its founder. It needs the consent of every
-// future voter, and a node gives that to one founder only, on disk. So no node is in the first
-// configuration of two clusters. Founders ask in the order of the Raft IDs, so that of two who
-// find the same nodes, one gets all and the other none.
+// node that it finds and that could vote, and a node gives that to one founder only, on disk. So two
+// founders that find any node in common cannot both succeed. Founders ask in the order of the Raft
+// IDs, so that of two who find the same nodes, one gets all and the other none.
 
 // ErrClusterExists is why cluster.Node.Init changes nothing.
 var ErrClusterExists = errors.New("a cluster already exists")
@@ -43,7 +43,8 @@ type InitGuard interface {
 	Claim() error
 }
 
-// InitWith starts a cluster whose voters are the discovered nodes. It does not wait for a leader.
+// InitWith starts a cluster of the discovered nodes. Those beyond Config.Voters join it as spares.
+// It does not wait for a leader.
 func (ms *Manager) InitWith(o InitOptions) error {
 	backup, began := o.Backup, ms.Clock.Boot()
 	ctx, cancel := ms.Life.Timeout(attemptTime)
@@ -56,7 +57,7 @@ func (ms *Manager) InitWith(o InitOptions) error {
 	if err := ms.CheckFounder(); err != nil {
 		return err
 	}
-	nodes, err := ms.firstVoters(o.Lost)
+	nodes, err := ms.firstNodes(o.Lost)
 	if err != nil {
 		return err
 	}
@@ -71,6 +72,7 @@ func (ms *Manager) InitWith(o InitOptions) error {
 		}
 	}
 	var first raft.Configuration
+	vacant := ms.Cfg.Voters - 1 // the founder votes, because only it has the backup
 	for _, s := range nodes {
 		at := o.Time
 		if at != 0 {
@@ -78,6 +80,12 @@ func (ms *Manager) InitWith(o InitOptions) error {
 		}
 		if err := ms.askConsent(s, at); err != nil {
 			return err
+		}
+		if s.RaftID != ms.replica.RaftID {
+			if vacant == 0 {
+				continue
+			}
+			vacant--
 		}
 		first.Servers = append(first.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(s.RaftID), Address: raft.ServerAddress(s.Peer)})
 	}
@@ -135,9 +143,8 @@ func errSawCluster(id string) error {
 	return fmt.Errorf("%s has seen a cluster, which may still be running. If it is gone for good, stop all nodes, then start empty ones, and run `limitd cluster init --from FILE` with its backup", id)
 }
 
-// firstVoters returns this node and the discovered ones, if they are exactly the voters of a new cluster.
-// With more than those, two founders could each find enough of them.
-func (ms *Manager) firstVoters(lost []string) ([]*peerview.Status, error) {
+// firstNodes returns this node and the discovered ones that could vote, if they can start a cluster.
+func (ms *Manager) firstNodes(lost []string) ([]*peerview.Status, error) {
 	found := ms.askNeighbours(lost...)
 	if slices.ContainsFunc(found.nodes, func(s *peerview.Status) bool { return !s.Empty }) {
 		return nil, ErrClusterExists
@@ -164,8 +171,11 @@ func (ms *Manager) firstVoters(lost []string) ([]*peerview.Status, error) {
 		nodes = append(nodes, s)
 		names = append(names, id)
 	}
-	if len(nodes) != ms.Cfg.Voters {
-		return nil, reconfig.NotNow("a new cluster needs exactly %d nodes, and --discover leads to %d (%s)", ms.Cfg.Voters, len(nodes), strings.Join(names, ", "))
+	if len(nodes) < ms.Cfg.Voters {
+		return nil, reconfig.NotNow("a new cluster needs %d nodes, and --discover leads to %d (%s): start more", ms.Cfg.Voters, len(nodes), strings.Join(names, ", "))
+	}
+	if len(nodes) > ms.Cfg.Voters && len(ms.peers.Discovered()) >= partialAnswer { // another founder may find only other nodes
+		return nil, reconfig.NotNow("--discover leads to %d nodes, and DNS may hide further ones: scale down to %d until the cluster has started", len(nodes), ms.Cfg.Voters)
 	}
 	slices.SortFunc(nodes, byRaftID)
 	return nodes, nil
@@ -220,6 +230,7 @@ func (ms *Manager) consent(founder, receiver string, at int64) error {
 	if at != 0 { // any voter may win the first election, and goes on from its sample
 		ms.samples.Record(at, 0)
 	}
+	ms.hasFounder.Store(true)
 	accepted, err := datadir.AcceptFounder(ms.Cfg.DataDir, founder)
 	if err == nil && accepted != founder {
 		return reconfig.NotNow("%s has begun to start a cluster with %s: repeat the command with that node's address, or replace the empty nodes if it is gone", datadir.NodeID(accepted), ms.Cfg.ID)

@@ -32,6 +32,8 @@ type invitation struct {
 	Voter  bool   `json:"voter"`             // it shall get a vote
 	Leader string `json:"leader"`            // the leader's peer address
 
+	Unasked bool `json:"unasked,omitempty"` // the node with RaftID is only told where the leader is
+
 	ClusterID  string `json:"cluster_id,omitempty"` // hex, of the leader; with its generation
 	Generation uint64 `json:"generation,omitempty"`
 }
@@ -208,6 +210,9 @@ func (ms *Manager) AnswerInvite(payload []byte, _ time.Duration, reply func([]by
 // accept records an invitation, or returns why it cannot. Only the first of two inviting clusters succeeds,
 // because both would send their logs.
 func (ms *Manager) accept(q invitation) error {
+	if q.Unasked {
+		return ms.acceptUnasked(q)
+	}
 	if q.RaftID == ms.replica.RaftID {
 		return nil
 	}

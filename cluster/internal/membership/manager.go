@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clustertime"
+	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/env"
 	"limitd/cluster/internal/formats"
 	"limitd/cluster/internal/leadership"
@@ -42,6 +43,7 @@ type Manager struct {
 	waitingFor atomic.Value  // string: see Waiting
 	retiring   atomic.Bool   // an orderly stop has begun
 	overdue    atomic.Bool   // see votes.Member
+	hasFounder atomic.Bool   // see consent
 	restarting atomic.Bool
 	directing  atomic.Int32 // calls of Recover that are giving their orders
 }
@@ -69,8 +71,11 @@ func (ms *Manager) FinishDiscard() error {
 	return recovery.Discard(ms.Cfg.DataDir, formatJoining(intentOf(ms.Cfg.NonVoter)))
 }
 
-// Open reads the join marker, once the data directory is locked.
-func (ms *Manager) Open() error { return ms.joining.load(ms.Cfg.DataDir) }
+// Open reads the join marker and looks for a founder, once the data directory is locked.
+func (ms *Manager) Open() error {
+	ms.hasFounder.Store(datadir.HasFounder(ms.Cfg.DataDir))
+	return ms.joining.load(ms.Cfg.DataDir)
+}
 
 // Start starts the goroutines that keep the membership up to date.
 func (ms *Manager) Start() {
@@ -78,6 +83,9 @@ func (ms *Manager) Start() {
 	ms.Life.Go(ms.keepVoters)
 	ms.Life.Go(ms.followMembership)
 	ms.Life.Go(ms.registerAddress)
+	if ms.Cfg.Discover != nil {
+		ms.Life.Go(ms.keepInviting)
+	}
 }
 
 // Joins reports whether this node has a join marker, and so never bootstraps a cluster.
@@ -113,6 +121,9 @@ func (ms *Manager) Describe(s *peerview.Status) {
 	ms.describeStranded(s)
 	s.Overdue = ms.overdue.Load()
 	s.SawCluster = s.Empty && ms.sawCluster()
+	if s.Empty && ms.invitable() {
+		s.Seeks = ms.peers.Discovered()
+	}
 }
 
 // Role returns this node's role as far as it knows. A node that was just added is "joining" until it receives a

@@ -43,6 +43,8 @@ type Status struct {
 	Overdue    bool   `json:"overdue,omitempty"`     // see votes.Member
 	SawCluster bool   `json:"saw_cluster,omitempty"` // it is empty, and has heard of a cluster
 
+	Seeks []string `json:"seeks,omitempty"` // the addresses of its Config.Discover, while a leader may invite it unasked
+
 	Zone        string `json:"zone,omitempty"`         // its Config.Zone
 	KeepsVoters *int   `json:"keeps_voters,omitempty"` // from the leader: how many voters it keeps
 

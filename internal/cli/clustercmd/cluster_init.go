@@ -18,7 +18,7 @@ func newClusterInit(c *remote) *cobra.Command {
 		Use:   "init",
 		Short: "Start a cluster of nodes that run with --discover",
 		Long: `Start a cluster of nodes that run with --discover. The command waits until their
-name leads to exactly --voters empty nodes, and makes those the voters. If a cluster
+name leads to at least --voters empty nodes. Further ones become spares. If a cluster
 exists, it says so and changes nothing.
 
 Run it by hand, once. In a startup script, it would hide the loss of all disks
