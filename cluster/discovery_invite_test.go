@@ -60,21 +60,29 @@ func TestLeaderInvites(t *testing.T) {
 		"no regional node": func(f fleet, name func(*Config)) *testNode {
 			return f.launch(name, func(c *Config) { c.NonVoter = true })
 		},
-		"no node that is too late, and may be needed for a restore": func(f fleet, name func(*Config)) *testNode {
-			time.Sleep(17 * time.Second)
-			return f.launch(name)
-		},
 	} {
 		runVirtual(t, title, func(t *testing.T) {
 			f, name := startUnlisted(t)
 			stopped := retire(f.nodes...)
 			tn := launch(f, name)
 			stopped()
-			if role := tn.Status().Role; role != "waiting" {
-				t.Errorf("the node is %s", role)
+			if s := tn.ownStatus(); !s.Empty || s.SawCluster {
+				t.Errorf("%+v", s)
 			}
 		})
 	}
+	runVirtual(t, "no node that is too late, and may be needed for a restore", func(t *testing.T) {
+		f, name := startUnlisted(t)
+		follower := f.others(f.leader())[0]
+		stopped := retire(f.nodes...)
+		time.Sleep(17 * time.Second)
+		fresh := []*testNode{f.launch(name), f.launch(name), f.launch(name)}
+		follower.Close()
+		stopped()
+		if err := fresh[0].Init(nil); err != nil {
+			t.Fatal(err)
+		}
+	})
 	runVirtual(t, "no node beside another cluster", func(t *testing.T) {
 		f, name := startUnlisted(t)
 		f.launch(func(c *Config) { c.Discover = nil })

@@ -129,7 +129,9 @@ func (n *Node) pollOnce() {
 	n.health.judgeDisks()
 	n.monitor.NotePoll(failed)
 	n.members.JudgeMembership(answers)
-	n.peers.FindMoved(answers)
+	if !n.members.Retiring() { // the search would keep the empty nodes that it calls from taking part in a restore
+		n.peers.FindMoved(answers)
+	}
 }
 
 // watchLeader announces what raft observes of other nodes' leaderships.

@@ -96,6 +96,9 @@ func (ms *Manager) WantsVote() bool {
 	return ms.joining.wants() == joinsAsVoter && !ms.replica.Configs.HasVoted()
 }
 
+// Retiring reports whether an orderly stop has begun.
+func (ms *Manager) Retiring() bool { return ms.retiring.Load() }
+
 // IsRemoved reports whether this node has learned of its removal.
 func (ms *Manager) IsRemoved() bool { return ms.removed.reason() != nil }
 
