@@ -155,3 +155,20 @@ func TestInitSkipsOnlyTheAddressesThatAreNamedLost(t *testing.T) {
 		put(t, f.leader(), "k")
 	})
 }
+
+func TestFormerLeaderLagsSinceItLostItsQuorum(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t)
+		f.change(f.leader(), Change{Op: ChangeTransfer})
+		time.Sleep(time.Minute)
+		leader := f.leader()
+		for _, tn := range f.others(leader) {
+			tn.Close()
+		}
+		time.Sleep(11 * time.Second)
+		if lag := leader.Status().Lag; lag < 11*time.Second || lag > 13*time.Second {
+			t.Errorf("the lag is %v", lag)
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +29,7 @@ type Lease struct {
 	arrivals  arrivals
 	votesFrom int64        // boot clock; no vote is granted earlier
 	returned  atomic.Int64 // boot clock when a follower that was out of reach had last caught up
+	led       atomic.Int64 // boot clock up to which a quorum has confirmed this node as its leader; 0: never
 }
 
 // New returns a lease that is not valid. Open must follow.
@@ -70,11 +72,14 @@ func (rl *Lease) Lag() time.Duration {
 	if rl.lead.Leading() {
 		return 0
 	}
-	l := rl.arrivals.log.Load()
-	if l == nil || l.newest(rl.replica.HasApplied) == never {
+	current := cmp.Or(rl.led.Load(), never)
+	if l := rl.arrivals.log.Load(); l != nil {
+		current = max(current, l.newest(rl.replica.HasApplied))
+	}
+	if current == never {
 		return -time.Millisecond
 	}
-	return time.Duration(max(0, rl.Clock.Boot()-l.newest(rl.replica.HasApplied)))
+	return time.Duration(max(0, rl.Clock.Boot()-current))
 }
 
 func (rl *Lease) followerInTouch(boot int64) bool {
@@ -132,8 +137,17 @@ func (rl *Lease) Sending(term uint64) { rl.acks.begin(term, rl.replica.Configura
 func (rl *Lease) Acknowledged(id raft.ServerID, req *raft.AppendEntriesRequest, sent int64) {
 	ack := Ack{Sent: sent, Heard: rl.Clock.Boot(), Match: req.PrevLogEntry + uint64(len(req.Entries))}
 	rl.acks.note(id, req.Term, ack, rl.replica.Configuration())
+	rl.noteLed(ack.Heard)
 	if ack.Match >= req.LeaderCommitIndex && transport.Replicates(req) && rl.acks.regain(id, req.Term) {
 		rl.returned.Store(ack.Heard)
+	}
+}
+
+// noteLed keeps the time of the quorum's mark for Lag, because no requests arrive at a leader.
+func (rl *Lease) noteLed(boot int64) {
+	l, m := rl.lead.Current(), rl.acks.mark.Load()
+	if l != nil && m != nil && m.term == l.Term && m.sent != never {
+		rl.led.Store(min(m.sent, boot))
 	}
 }
 
