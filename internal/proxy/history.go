@@ -11,6 +11,10 @@ import (
 const (
 	// firstChoiceWithin is how long a new proxy waits for further addresses to answer.
 	firstChoiceWithin = 500 * time.Millisecond
+	// majorityWaits is how long it does so once a history has most addresses. The rest may lead to its successor.
+	majorityWaits = 50 * time.Millisecond
+	// newFor is how long after its first choice a proxy still moves to a successor that answers late.
+	newFor = 10 * time.Second
 	// replacedAfter is for how long every listed address must have answered for one other history.
 	replacedAfter = 10 * time.Second
 	// abandonedAfter is for how long no listed address must have answered for the served history.
@@ -52,12 +56,28 @@ type survey struct {
 
 func (s *survey) hasMajority(x sighting) bool { return 2*x.listed > s.listed }
 
-// outnumbers reports whether x has more addresses than own can have.
+// outnumbers reports whether x has more addresses than own can have, and has not been replaced by it.
 func (s *survey) outnumbers(x, own sighting) bool {
-	if !x.led && own.succeeds(x.History) {
-		return false // these are the remains of a cluster that own has replaced
+	return !own.succeeds(x.History) && x.listed > own.listed+s.untried
+}
+
+// complete reports whether every listed address has answered for some history.
+func (s *survey) complete() bool {
+	answered := s.unknown
+	for _, x := range s.sightings {
+		answered += x.listed
 	}
-	return x.listed > own.listed+s.untried
+	return answered >= s.listed
+}
+
+// lastSuccessor follows the recoveries and restores of x among the listed addresses. Without any, it returns x.
+func lastSuccessor(seen []sighting, x sighting) sighting {
+	for range seen {
+		if i := slices.IndexFunc(seen, func(y sighting) bool { return y.listed > 0 && y.succeeds(x.History) }); i >= 0 {
+			x = seen[i]
+		}
+	}
+	return x
 }
 
 func (s *survey) findOrAdd(h link.History) *sighting {
@@ -85,6 +105,9 @@ func (s *since) lasted(d time.Duration, now time.Time, holds bool) bool {
 // chooser decides which history the proxy serves. Each history has its own counts, so proxies that
 // serve different ones would each admit the full limits. It reads no clock.
 //
+// A new proxy takes the cluster with the most addresses, but prefers a recovery or restore of that one,
+// however few addresses it has. The former members may only be cut off, and still have a leader.
+//
 // The proxy moves to another cluster that is among its addresses and has a leader, in these cases
 // and after these times:
 //
@@ -94,10 +117,12 @@ func (s *since) lasted(d time.Duration, now time.Time, holds bool) bool {
 //   - No address leads to its own cluster, and the other has most addresses or is a restore of it:
 //     30 s
 //   - It started without a majority for its cluster, and more addresses now lead to the other: At
-//     once, even if the other has no leader
+//     once, even if the other has no leader, but never to one that its cluster has replaced
 type chooser struct {
 	served    link.History // unknown until the first choice
 	guessed   bool         // it was chosen at the start without a majority, and has had none since
+	source    string       // of served, kept for when its nodes do not answer; see link.Status
+	newUntil  time.Time    // see newFor; zero once all addresses have answered
 	upgrading bool         // a node of 0.6.0 has answered before the first choice
 	leaving   bool         // if nothing changes, the proxy will move
 
@@ -117,9 +142,18 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 		return ""
 	}
 
-	var own sighting
+	own := sighting{History: c.served}
 	if i := slices.IndexFunc(seen, func(x sighting) bool { return x.History == c.served }); i >= 0 {
 		own = seen[i]
+	}
+	c.source = cmp.Or(own.source, c.source)
+	own.source = c.source
+	if last := lastSuccessor(seen, own); last.History != c.served && now.Before(c.newUntil) {
+		c.choose(now, last, s)
+		return "it is a recovery or restore of the previous one, which answered first"
+	}
+	if s.complete() {
+		c.newUntil = time.Time{}
 	}
 	c.guessed = c.guessed && !s.hasMajority(own)
 	if c.guessed && s.unknown > 0 && s.unknown >= own.listed {
@@ -129,10 +163,10 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	own.listed += s.unknown
 	own.led = own.led || s.unknown > 0
 	if c.guessed && own.led && len(seen) > 0 && s.outnumbers(seen[0], own) {
-		*c = chooser{served: seen[0].History, guessed: !s.hasMajority(seen[0])}
+		c.choose(now, lastSuccessor(seen, seen[0]), s)
 		return outnumbered
 	}
-	others := slices.DeleteFunc(seen, func(x sighting) bool { return x.History == c.served || x.listed == 0 || !x.led })
+	others := slices.DeleteFunc(slices.Clone(seen), func(x sighting) bool { return x.History == c.served || x.listed == 0 || !x.led })
 	leaderless := c.leaderless.lasted(timeout, now, !own.led)
 	replaced := c.replaced.lasted(replacedAfter, now, len(others) > 0 && others[0].listed == s.listed)
 	abandoned := c.abandoned.lasted(abandonedAfter, now, own.listed == 0)
@@ -147,8 +181,8 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	case replaced:
 		*c = chooser{served: others[0].History}
 		return "every address leads to it"
-	case c.guessed && majority:
-		*c = chooser{served: others[0].History}
+	case c.guessed && majority && !own.succeeds(others[0].History):
+		c.choose(now, lastSuccessor(seen, others[0]), s)
 		return outnumbered
 	case abandoned && majority:
 		*c = chooser{served: others[0].History}
@@ -170,22 +204,32 @@ func (c *chooser) chooseFirst(now time.Time, seen []sighting, s survey) {
 	if c.upgrading && len(seen) > 1 && seen[0].listed == seen[1].listed {
 		return // the node that is restarting will break the tie
 	}
-	if s.hasMajority(seen[0]) || s.untried == 0 || waited {
-		c.served = breakTie(seen)
-		c.guessed = !s.hasMajority(seen[0])
+	if s.hasMajority(seen[0]) {
+		waited = c.answered.lasted(majorityWaits, now, true)
+	}
+	if s.untried == 0 || waited {
+		c.choose(now, lastSuccessor(seen, breakTie(seen)), s)
+	}
+}
+
+// choose makes or corrects the first choice.
+func (c *chooser) choose(now time.Time, x sighting, s survey) {
+	*c = chooser{served: x.History, source: x.source, guessed: !s.hasMajority(x)}
+	if !s.complete() {
+		c.newUntil = now.Add(newFor)
 	}
 }
 
 // breakTie chooses among the first sightings, if they have equally many addresses. A cluster with a quorum
 // usually has most of its proxy's addresses. So the one that has a leader is the likelier stranger.
-func breakTie(seen []sighting) link.History {
+func breakTie(seen []sighting) sighting {
 	first := seen[0]
 	for _, x := range seen {
 		if x.listed == first.listed && !x.led && !first.succeeds(x.History) {
-			return x.History
+			return x
 		}
 	}
-	return first.History
+	return first
 }
 
 // serves reports whether a node with that history may get batches. A missing history is not another one.

@@ -50,7 +50,17 @@ func TestChoiceOfHistory(t *testing.T) {
 		want    link.History
 		second  int // from which it is served
 	}{
-		{"a majority decides at once", "PP?", production, 0},
+		{"a majority decides at once", "PP-", production, 0},
+		{"a recovery beside its cut-off ancestor", "PPC", production, never},
+		{"or a restore", "PPR", production, never},
+		{"or a restore of the recovery", "PPPCCR", restored, 0},
+		{"the ancestor answers first", "PP? PPC", production, never},
+		{"or long before", "PP? PP? PP- PPR", restored, 3},
+		{"or last", "??C ??C PPC", production, never},
+		{"or after a stranger", "S???? S???? SPPPC", production, never},
+		{"the successor has an election, or misses a probe", "PPR PPr PP- PPR", production, never},
+		{"the successor is given up", "PPC PP-", production, 31},
+		{"the successor is not listed", "PPP|R", restored, never},
 		{"a stranger answers first", "S?? SPP", production, 1},
 		{"the others never answer", "P??", production, 1},
 		{"a stranger at a reused address", "PPP PPS", staging, never},
@@ -102,6 +112,16 @@ func TestProxyReturnsFromAStrangerButNotFromARecovery(t *testing.T) {
 		if c.served != want {
 			t.Errorf("after %s, %v is served", surveys, c.served)
 		}
+	}
+}
+
+func TestMajorityWaitsOnlyBriefly(t *testing.T) {
+	var c chooser
+	for _, at := range []time.Duration{0, majorityWaits} {
+		c.observe(time.Unix(0, 0).Add(at), surveyOf("PP?"), time.Second)
+	}
+	if c.served != production {
+		t.Errorf("%v is served", c.served)
 	}
 }
 

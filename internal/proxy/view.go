@@ -213,6 +213,15 @@ func (ns *nodes) chooseHistory(now time.Time, before int) int {
 			}
 		}
 	}
+	if before == 0 && len(s.sightings) > 0 && !ns.history.served.Known() {
+		time.AfterFunc(majorityWaits, func() { // a dead address causes no new view
+			ns.mu.Lock()
+			defer ns.mu.Unlock()
+			if ns.ctx.Err() == nil && !ns.history.served.Known() {
+				ns.publish()
+			}
+		})
+	}
 	if len(s.sightings) > 1 && (len(s.sightings) > before || ns.history.served != previous) && ns.history.served.Known() {
 		var clusters []string
 		for _, x := range s.sightings {
