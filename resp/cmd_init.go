@@ -3,6 +3,7 @@ package resp
 import (
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/tidwall/redcon"
 
@@ -51,7 +52,7 @@ func clusterInit(c *client, dst []byte, args [][]byte) []byte {
 // cutLost removes a final LOST and its list, whose items are separated by commas.
 func cutLost(args [][]byte) (rest [][]byte, lost []string) {
 	if n := len(args) - 2; n >= 2 && wire.Is(args[n], "lost") {
-		return args[:n], strings.Split(string(args[n+1]), ",")
+		return args[:n], strings.Split(strings.ReplaceAll(string(args[n+1]), " ", ""), ",")
 	}
 	return args, nil
 }
@@ -67,11 +68,28 @@ func clusterRecover(c *client, dst []byte, args [][]byte) []byte {
 	if err != nil {
 		return redcon.AppendError(dst, refusal(err))
 	}
-	dst = redcon.AppendArray(dst, 2*6)
+	dst = redcon.AppendArray(dst, 2*15)
 	dst = appendPair(dst, "survivor", plan.Survivor)
 	dst = appendIntPair(dst, "generation", int64(plan.Generation))
 	dst = appendPair(dst, "rejoining", strings.Join(plan.Rejoining, ","))
 	dst = appendPair(dst, "lost", strings.Join(plan.Lost, ","))
 	dst = appendPair(dst, "lost_voters", strings.Join(plan.LostVoters, ","))
-	return appendPair(dst, "emptied", strings.Join(plan.Emptied, ","))
+	dst = appendPair(dst, "emptied", strings.Join(plan.Emptied, ","))
+	dst = appendPair(dst, "lost_addresses", strings.Join(plan.LostAddresses, ","))
+	dst = appendPair(dst, "lost_zones", strings.Join(plan.LostZones, ","))
+	dst = appendPair(dst, "survivor_address", plan.SurvivorAddress)
+	dst = appendPair(dst, "survivor_zone", plan.SurvivorZone)
+	dst = appendIntPair(dst, "survivor_age_ms", millisSince(plan.Changed))
+	dst = appendPair(dst, "backup_to", plan.Backup.Prefix)
+	dst = appendPair(dst, "backup_error", plan.Backup.Error)
+	dst = appendIntPair(dst, "backup_age_ms", millisSince(plan.Backup.Taken))
+	return appendPair(dst, "newest", plan.Newest())
+}
+
+// millisSince returns -1 for the zero time.
+func millisSince(t time.Time) int64 {
+	if t.IsZero() {
+		return -1
+	}
+	return max(0, time.Since(t).Milliseconds())
 }

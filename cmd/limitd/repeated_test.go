@@ -41,3 +41,13 @@ func TestRepeatedFlags(t *testing.T) {
 		}
 	}
 }
+
+func TestServeCollectsItsLists(t *testing.T) {
+	for _, name := range []string{"peers", "discover", "zones"} {
+		cmd, flag := newServe(), "--"+name
+		err := cmd.ParseFlags([]string{flag, "dropped", flag, "", flag, "a,b", flag, "b,c"})
+		if got := cmd.Flag(name).Value.String(); err != nil || got != "a,b,c" {
+			t.Errorf("%s: %q, %v", flag, got, err)
+		}
+	}
+}

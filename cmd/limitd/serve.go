@@ -42,6 +42,7 @@ durable single-node cluster.
 Flags override environment variables, which override the file. Each flag has a
 variable: --data-dir is LIMITD_DATA_DIR. SIGHUP reloads certificates, users and
 the log level. Changed certificate files are also reloaded without a signal.
+A repeated --peers, --discover or --zones adds to the list.
 
 LIMITD_CLUSTER_SECRET and LIMITD_PASSWORDS can replace the files of secrets, and
 variables such as LIMITD_TLS_KEY can hold PEM text instead of a path.
@@ -88,6 +89,10 @@ its vote. If all nodes stop, those with --backup-to upload a final backup.`,
 		} else {
 			c.Flags().String(s.Flag, "", s.Usage)
 		}
+	}
+	for _, name := range []string{"peers", "discover", "zones"} {
+		flag := c.Flags().Lookup(name)
+		flag.Value = listFlag{flag.Value}
 	}
 	addLabFlags(c, &f.lab)
 	return c

@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"os"
+	"time"
 
 	"limitd/cluster"
 	"limitd/internal/backup"
@@ -144,7 +146,39 @@ func (a nodeAdmin) Recover(lost []string) (_ admin.RecoveryPlan, err error) {
 	default:
 		plan, err = a.node.Recover(lost)
 	}
-	return admin.RecoveryPlan(plan), err
+	out := admin.RecoveryPlan{
+		Survivor:        plan.Survivor,
+		SurvivorAddress: plan.SurvivorAddress,
+		SurvivorZone:    plan.SurvivorZone,
+		Changed:         plan.Changed,
+		Generation:      plan.Generation,
+		Rejoining:       plan.Rejoining,
+		Lost:            plan.Lost,
+		LostAddresses:   plan.LostAddresses,
+		LostZones:       plan.LostZones,
+		LostVoters:      plan.LostVoters,
+		Emptied:         plan.Emptied,
+	}
+	if err == nil && lost == nil && a.bucket != nil {
+		out.Backup = a.newestBackup(plan)
+	}
+	return out, err
+}
+
+// planBucketTimeout bounds the wait for the bucket, from which a survivor may be cut off too.
+const planBucketTimeout = 5 * time.Second
+
+// newestBackup asks the bucket, because a survivor's own record of backups is as old as its data.
+func (a nodeAdmin) newestBackup(plan cluster.RecoveryPlan) admin.NewestBackup {
+	ctx, cancel := context.WithTimeout(context.Background(), planBucketTimeout)
+	defer cancel()
+	e, err := a.bucket.Newest(ctx, plan.ClusterID)
+	if err != nil {
+		return admin.NewestBackup{Prefix: a.bucket.String(), Error: err.Error()}
+	}
+	generation := plan.Generation - 1 // the survivor's
+	order := cmp.Or(cmp.Compare(e.Generation, generation), cmp.Compare(e.Index, plan.LastIndex))
+	return admin.NewestBackup{Prefix: a.bucket.String(), Taken: e.Taken, Newer: order > 0}
 }
 
 // notNow is an error that wraps cluster.ErrNotNow, as the wire knows it.

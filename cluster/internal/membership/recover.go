@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"limitd/cluster/internal/peer"
 	"limitd/cluster/internal/peerview"
 	"limitd/cluster/internal/reconfig"
@@ -126,6 +128,12 @@ func (ms *Manager) describeStranded(s *peerview.Status) {
 	inLog, _ := strconv.ParseUint(stats["last_log_term"], 10, 64)
 	inSnapshot, _ := strconv.ParseUint(stats["last_snapshot_term"], 10, 64)
 	s.LastTerm, s.LastIndex = max(inLog, inSnapshot), r.LastIndex()
+	if st := ms.replica.FSM.State(); st.Last > 0 {
+		s.Changed = ms.replica.FSM.Time() + st.Offset
+	}
+	for i, member := range s.Servers {
+		s.Servers[i].Zone = ms.peers.Zone(raft.ServerID(member.RaftID))
+	}
 }
 
 func (ms *Manager) orderRestart(to *peerview.Status, r reconfig.Restart) error {

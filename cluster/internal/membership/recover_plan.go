@@ -28,6 +28,13 @@ type RecoveryPlan struct {
 	Lost       []string
 	LostVoters []string // those of Lost that vote, as far as the survivor knows
 	Emptied    []string // those of Lost whose name an empty node now has, at the same address
+
+	LostAddresses, LostZones []string // for each of Lost; a zone that is not known is ""
+
+	SurvivorAddress, SurvivorZone string
+	ClusterID                     string
+	LastIndex                     uint64    // of the survivor's log
+	Changed                       time.Time // the date of its last applied entry; zero: unknown. After a restart, its log may have later ones.
 }
 
 // recoverySteps is a plan with the nodes that get its orders.
@@ -66,6 +73,11 @@ func planRecovery(nodes []*peerview.Status, failures map[string]error) (plan rec
 
 	plan.keeps = best
 	plan.Survivor, plan.Generation = best.NodeID(), best.Generation+1
+	plan.SurvivorAddress, plan.SurvivorZone = best.Peer, best.Zone
+	plan.ClusterID, plan.LastIndex = best.ClusterID, best.LastIndex
+	if best.Changed != 0 {
+		plan.Changed = time.Unix(0, best.Changed)
+	}
 	for _, s := range nodes {
 		if listed, _ := best.Lists(s.RaftID); s != best && (listed || !s.Empty) {
 			plan.discard = append(plan.discard, s)
@@ -74,6 +86,12 @@ func planRecovery(nodes []*peerview.Status, failures map[string]error) (plan rec
 	}
 	err := plan.findLost(best, nodes, failures)
 	return plan, err
+}
+
+func (plan *RecoveryPlan) addLost(name, addr, zone string) {
+	plan.Lost = append(plan.Lost, name)
+	plan.LostAddresses = append(plan.LostAddresses, addr)
+	plan.LostZones = append(plan.LostZones, zone)
 }
 
 func (plan *RecoveryPlan) findLost(best *peerview.Status, nodes []*peerview.Status, failures map[string]error) error {
@@ -86,7 +104,7 @@ func (plan *RecoveryPlan) findLost(best *peerview.Status, nodes []*peerview.Stat
 			continue
 		}
 		id := datadir.NodeID(member.RaftID)
-		plan.Lost = append(plan.Lost, id)
+		plan.addLost(id, cmp.Or(best.Moved[member.RaftID], member.Peer), member.Zone)
 		if member.Voter {
 			plan.LostVoters = append(plan.LostVoters, id)
 		}
@@ -104,7 +122,7 @@ func (plan *RecoveryPlan) findLost(best *peerview.Status, nodes []*peerview.Stat
 				"Only if the address no longer belongs to this cluster, name it in --lost, beside the destroyed nodes", addr)
 		}
 		if !ofMember {
-			plan.Lost = append(plan.Lost, addr)
+			plan.addLost(addr, addr, "")
 		}
 	}
 	return nil

@@ -51,6 +51,7 @@ type Status struct {
 	Stranded  *time.Duration `json:"stranded,omitempty"`  // for how long it has known no leader, ns; nil from 0.6.0
 	LastTerm  uint64         `json:"last_term,omitempty"` // of its last entry, once it is stranded for RecoverAfter
 	LastIndex uint64         `json:"last_index,omitempty"`
+	Changed   int64          `json:"changed,omitempty"` // the cluster's date at the last entry that it has applied, unix ns
 
 	Contested bool `json:"contested,omitempty"` // it has had a leader while it heard the rivals that it hears now
 
@@ -88,6 +89,7 @@ type Server struct {
 	RaftID string `json:"raft_id"`
 	Peer   string `json:"peer"`
 	Voter  bool   `json:"voter"`
+	Zone   string `json:"zone,omitempty"` // only beside Status.LastTerm
 }
 
 // SetConfiguration stores a configuration in the status.

@@ -32,7 +32,8 @@ The URL s3://BUCKET/PREFIX stands for the newest backup that --backup-to has mad
 An address of the name that does not answer makes the command wait, because a cluster
 may be running there. If no node does, as in a dead zone, pass the address to --lost.`,
 		Example: `  limitd cluster init --addr limitd.internal
-  limitd cluster init --addr limitd.internal --from backup.snapshot`,
+  limitd cluster init --addr limitd.internal --from backup.snapshot
+  limitd cluster init --addr limitd.internal --from s3://backups/limitd`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if timeout <= 0 {
@@ -47,7 +48,7 @@ may be running there. If no node does, as in a dead zone, pass the address to --
 				defer file.Close()
 				backup = file
 			}
-			created, err := c.Init(cmd.Context(), timeout, lost, backup, func(reason string) {
+			created, err := c.Init(cmd.Context(), timeout, words(lost), backup, func(reason string) {
 				fmt.Fprintln(cmd.ErrOrStderr(), "waiting:", reason)
 			})
 			switch out := cmd.OutOrStdout(); {

@@ -105,11 +105,34 @@ type Founder interface {
 	Recover(lost []string) (RecoveryPlan, error)
 }
 
-// RecoveryPlan is cluster.RecoveryPlan.
+// RecoveryPlan is cluster.RecoveryPlan, and what a restore would give instead.
 type RecoveryPlan struct {
 	Survivor                             string
 	Generation                           uint64
 	Rejoining, Lost, LostVoters, Emptied []string
+	LostAddresses, LostZones             []string
+	SurvivorAddress, SurvivorZone        string
+	Changed                              time.Time
+	Backup                               NewestBackup
+}
+
+// Newest says which has the most recent data: "survivor", "backup" or "unknown".
+func (p RecoveryPlan) Newest() string {
+	switch {
+	case p.Backup.Taken.IsZero():
+		return "unknown"
+	case p.Backup.Newer:
+		return "backup"
+	}
+	return "survivor"
+}
+
+// NewestBackup is a cluster's newest backup in the bucket of --backup-to.
+type NewestBackup struct {
+	Prefix string    // the URL; "": no bucket was asked
+	Error  string    // why the bucket could not be read
+	Taken  time.Time // zero: none was found
+	Newer  bool      // it has entries that the survivor lacks
 }
 
 // ErrClusterExists is why [Founder.Init] changes nothing.
