@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"time"
 
 	"limitd/internal/base/osutil"
@@ -144,6 +145,9 @@ func (a *address) works() bool { return a.err == nil && a.last.answers() }
 
 // mayYetAnswer reports whether it is too early to tell if an address works.
 func (a *address) mayYetAnswer() bool {
+	if os.IsTimeout(a.err) {
+		return a.dial.tries < 2 // one lost packet is enough for that
+	}
 	if a.err != nil || a.last == nil {
 		return a.err == errNotProbed
 	}
@@ -156,7 +160,7 @@ func (ns *nodes) dialIsDue(a *address) bool {
 	switch {
 	case a.dial.ended.IsZero():
 		return true
-	case a.dial.tries > 0 && max(since, time.Duration(ns.sweeps-a.dial.sweep)*sweepWorth) < ns.spread(a) && ns.survivorWatches():
+	case ns.leftToSurvivor(a):
 		return false
 	case a.dial.redial:
 		return true
@@ -187,10 +191,16 @@ func (ns *nodes) spread(a *address) time.Duration {
 	return time.Duration(a.dial.turn * float64(min(time.Duration(proxies)*spreadPerProxy, longestSpread)))
 }
 
-// survivorWatches reports whether the quorum is lost, and a member is up that will tell when it is back. It needs ns.mu.
-func (ns *nodes) survivorWatches() bool {
-	v := ns.view()
-	return len(v.led) == 0 && len(v.survivors) > 0 && v.survivors[0].knowledge() > 0 && ns.mostAddressesFail()
+// leftToSurvivor reports whether a dead address can wait, because the quorum is lost, and a member is up that
+// will tell when it is back. It needs ns.mu.
+func (ns *nodes) leftToSurvivor(a *address) bool {
+	if a.dial.tries == 0 || a.mayYetAnswer() || !ns.mostAddressesFail() {
+		return false
+	}
+	if v := ns.view(); len(v.led) > 0 || len(v.survivors) == 0 || v.survivors[0].knowledge() == 0 {
+		return false
+	}
+	return max(time.Since(a.dial.ended), time.Duration(ns.sweeps-a.dial.sweep)*sweepWorth) < ns.spread(a)
 }
 
 // mostAddressesFail reports whether the addresses explain an outage. The survivor then needs no handshakes

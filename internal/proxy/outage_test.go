@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -112,9 +113,10 @@ func TestNodeThatMayBeCutOffDoesNotDateTheOutage(t *testing.T) {
 	kinds := map[rune]*address{
 		'H': survivor(time.Hour), 'S': survivor(time.Second), 'L': {last: &node{status: link.Status{Role: link.Leader}}},
 		'r': {err: io.EOF}, 'b': {last: &node{err: io.EOF}}, // refused and broken
+		'1': {err: os.ErrDeadlineExceeded, dial: dialRecord{tries: 1}}, '2': {err: os.ErrDeadlineExceeded, dial: dialRecord{tries: 2}},
 		'u': {err: errNotProbed}, 'm': {last: &node{err: errSilent}}, // untried and mute
 	}
-	for addresses, want := range map[string]time.Duration{"Hrb": time.Hour, "HSrrr": time.Second, "H": 0, "HSr": 0, "Hru": 0, "Hrm": 0, "HLrrr": 0, "rrr": 0} {
+	for addresses, want := range map[string]time.Duration{"Hrb": time.Hour, "HSrrr": time.Second, "H22": time.Hour, "H12": 0, "H": 0, "HSr": 0, "Hru": 0, "Hrm": 0, "HLrrr": 0, "rrr": 0} {
 		ns := idleNodes()
 		for i, kind := range addresses {
 			a := kinds[kind]
