@@ -24,6 +24,7 @@
 //	            mirror       the same with Flask and Express, kills and a sick cluster
 //	shards      e2e          one split, under go-redis
 //	            shards       six cluster clients while one shard grows to four, and faults in a split
+//	arm         qemu         an arm64 node in a cluster with two others
 //	kubernetes  kubernetes   the Helm chart on Kubernetes, with a harness of its own
 //
 // The folder clients is a program that runs real Redis clients, and jvm has the Java drivers.
