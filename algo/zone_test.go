@@ -59,7 +59,8 @@ func TestHostZoneDataIsIgnored(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "Japan"), []byte(utc), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	argv := append(strings.Fields(os.Getenv("LIMITD_TEST_EMULATOR")), os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), child+"=1", "ZONEINFO="+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

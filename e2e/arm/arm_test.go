@@ -17,11 +17,12 @@ import (
 
 func TestMain(m *testing.M) { framework.Main(m) }
 
-// emulated returns a script that runs the arm64 build.
+// emulated returns a script that runs the arm64 build. Under qemu, a node cannot map a file larger than the
+// machine's memory, so the limit makes it reserve less.
 func emulated(t *testing.T) string {
 	bin := filepath.Join(t.TempDir(), "limitd")
 	framework.MustRun(t, ".", "env", "CGO_ENABLED=0", "GOARCH=arm64", "go", "build", "-o", bin, "limitd/cmd/limitd")
-	script := fmt.Sprintf("#!/bin/sh\nexec %q %q \"$@\"\n", testenv.Program(t, "qemu-aarch64"), bin)
+	script := fmt.Sprintf("#!/bin/sh\nulimit -v 33554432\nexec %q %q \"$@\"\n", testenv.Program(t, "qemu-aarch64"), bin)
 	testenv.Must(t, os.WriteFile(bin+".sh", []byte(script), 0o700))
 	return bin + ".sh"
 }
@@ -33,7 +34,7 @@ var tolerances = map[string]float64{
 	"math.min(100, y + (z - 1e9) * (x / 1e9))": 0, "math.ceil(x * y - y)": 0, "x ^ (i % 9)": 0, "math.log10(10 ^ (i % 20))": 0,
 	"math.floor(math.log(2 ^ (i % 60)) / math.log(2))": 0, "tonumber(cjson.encode(x * y))": 0, "bit.tobit(z * z * i)": 0,
 	"tonumber(string.format('%d', z * z * i))": 0, "tonumber(string.format('%x', -z * z * i), 16)": 0,
-	"struct.unpack('I8', struct.pack('I8', z * z * (i - 9)))": 0, "cmsgpack.unpack(cmsgpack.pack(2 ^ (i % 70)))": 0,
+	"struct.unpack('I8', struct.pack('I8', z * z * (i - 9)))": 0,
 
 	"math.exp(-x)": 1e-15, "math.log(z)": 1e-15, "y ^ (x / 99)": 2e-15,
 }

@@ -76,6 +76,7 @@ func TestDeployPage(t *testing.T) {
 	d.shell("until limitd cluster transfer n1; do sleep 1; done") // so n1 has all of those
 	d.beginGuide()
 	d.section("Back up")
+	d.skipTo("Schedule backups") // TestDeployBackupsInS3 runs the sections on S3
 	d.section("Schedule backups")
 	// The backup to restore is one that the unit takes while the first of its addresses is down.
 	d.shell(`until limitd cluster transfer n2; do sleep 1; done
@@ -89,7 +90,6 @@ mv scheduled.snapshot backup.snapshot`)
 	load.progress()
 	all := load.stop()
 	d.wantUsed("backup", all, all)
-	d.skipTo("Restore") // TestDeployBackupsInS3 runs the sections on S3
 	d.section("Restore")
 	d.wantUsed("maintenance", total, total)
 	d.wantUsed("backup", before, after)
@@ -104,6 +104,7 @@ redis-cli --tls --cacert ca.crt -h n1.limitd.test -p 6380 CL.THROTTLE user:42 15
 	d.shell("survivor=$(ssh root@n2.limitd.test cat /var/lib/limitd.pid)")
 	d.shell(loseTwoDisks)
 	d.shell("until limitd cluster recover; do sleep 2; done") // it refuses for 30 s
+	d.skipTo("Recover")
 	d.section("Recover")
 	d.shell(charge)
 	d.shell("ssh root@n2.limitd.test kill -0 $survivor")

@@ -32,8 +32,7 @@ The URL s3://BUCKET/PREFIX stands for the newest backup that --backup-to has mad
 An address of the name that does not answer makes the command wait, because a cluster
 may be running there. If no node does, as in a dead zone, pass the address to --lost.`,
 		Example: `  limitd cluster init --addr limitd.internal
-  limitd cluster init --addr limitd.internal --from backup.snapshot
-  limitd cluster init --addr limitd.internal --from s3://backups/limitd`,
+  limitd cluster init --addr limitd.internal --from backup.snapshot`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if timeout <= 0 {
