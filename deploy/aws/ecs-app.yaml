@@ -16,9 +16,16 @@ Parameters:
   PasswordArn:
     Type: String
     Description: The output Password of ecs.yaml
+  TlsCaArn:
+    Type: String
+    Default: ""
+    Description: The parameter TlsCaArn of ecs.yaml, if the nodes use TLS
   ExecutionRoleArn:
     Type: String
-    Description: A role that may pull both images, write logs and read that secret
+    Description: A role that may pull both images, write logs and read those secrets
+
+Conditions:
+  HasTls: !Not [!Equals [!Ref TlsCaArn, ""]]
 
 Resources:
   Logs:
@@ -40,6 +47,8 @@ Resources:
         - Name: limitd-proxy
           Image: !Ref Image
           Command: [proxy, --addr, !Ref Address]
+          Secrets:
+            - !If [HasTls, {Name: LIMITD_CACERT, ValueFrom: !Ref TlsCaArn}, !Ref "AWS::NoValue"]
           MemoryReservation: 64
           RestartPolicy: {Enabled: true, RestartAttemptPeriod: 60}
           LogConfiguration:

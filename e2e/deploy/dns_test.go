@@ -146,10 +146,4 @@ func TestDeployOneNameIsVerifiedByTLS(t *testing.T) {
 	l.Hub.AwaitCLI("take k 5/1d --json --addr limitd.test --cacert "+cert, `"remaining"`)
 	l.Hub.AwaitCLI("backup --dir . --keep 1 --addr limitd.test --cacert "+cert, `\.snapshot`)
 	l.Hub.AwaitCLI("take k 5/1d --addr other.test --cacert "+cert, "not other.test.*LIMITD_SNI")
-
-	// The health check of deploy/aws/ecs.yaml, with the variables of docs/aws.md.
-	env := append([]string{"LIMITD_CACERT=" + framework.ReadText(t, cert), "LIMITD_SNI=limitd.test"}, netns.PasswordEnv...)
-	if out, err := b.Run(env, framework.Binary, "health", "--sticky", "--addr", "127.0.0.1"); err != nil {
-		t.Errorf("%v: %s", err, out)
-	}
 }

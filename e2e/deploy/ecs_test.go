@@ -3,109 +3,116 @@
 package deploy
 
 import (
-	"fmt"
-	"os"
-	"slices"
+	"strings"
 	"testing"
-
-	"go.yaml.in/yaml/v3"
+	"time"
 
 	"limitd/e2e/framework"
-	"limitd/e2e/framework/netns"
-	"limitd/internal/base/peertls"
-	"limitd/internal/testutil/testenv"
+	"limitd/e2e/framework/s3test"
 )
 
-const (
-	awsDir    = "../../deploy/aws/"
-	nodesName = "nodes.limitd.internal"
-)
-
-// stackValues are the parameters and the secrets of the tests' stacks.
-var stackValues = map[string]string{
-	"AWS::StackName": "limitd",
-	"Address":        nodesName,
-	"Zones":          "a=10.77.0.32/27,b=10.77.0.64/27,c=10.77.0.96/27",
-	"ClusterSecret":  peertls.NewSecret(),
-	"Password":       "pw",
-}
-
-// ecsContainer is a container definition in a CloudFormation template.
-type ecsContainer struct {
-	Command     []string      `yaml:"Command"`
-	Environment []ecsVariable `yaml:"Environment"`
-	Secrets     []ecsVariable `yaml:"Secrets"`
-	StopTimeout int           `yaml:"StopTimeout"`
-	HealthCheck struct {
-		Command []string `yaml:"Command"`
-	} `yaml:"HealthCheck"`
-}
-
-type ecsVariable struct {
-	Name      string `yaml:"Name"`
-	Value     string `yaml:"Value"`
-	ValueFrom string `yaml:"ValueFrom"`
-}
-
-// readContainer returns the first container of a task definition.
-func readContainer(t *testing.T, file, resource string) ecsContainer {
-	var root yaml.Node
-	if err := yaml.Unmarshal([]byte(framework.ReadText(t, awsDir+file)), &root); err != nil {
-		t.Fatal(err)
-	}
-	substitute(&root)
-	var template struct {
-		Resources map[string]struct {
-			Properties struct {
-				Containers []ecsContainer `yaml:"ContainerDefinitions"`
-			} `yaml:"Properties"`
-		} `yaml:"Resources"`
-	}
-	if err := root.Decode(&template); err != nil {
-		t.Fatal(err)
-	}
-	return template.Resources[resource].Properties.Containers[0]
-}
-
-// substitute evaluates !Ref and !Sub.
-func substitute(n *yaml.Node) {
-	switch n.Tag {
-	case "!Ref":
-		n.SetString(stackValues[n.Value])
-	case "!Sub":
-		n.SetString(os.Expand(n.Value, func(name string) string { return stackValues[name] }))
-	}
-	for _, child := range n.Content {
-		substitute(child)
-	}
-}
-
-// env returns the image's addresses, and the container's variables.
-func (c ecsContainer) env() []string {
-	env := []string{"LIMITD_LISTEN=0.0.0.0:6380", "LIMITD_HTTP_LISTEN=0.0.0.0:8380"}
-	for _, v := range slices.Concat(c.Environment, c.Secrets) {
-		env = append(env, v.Name+"="+v.Value+v.ValueFrom)
-	}
-	return env
-}
-
-func (c ecsContainer) start(h *netns.Host) *framework.Process {
-	return h.Start(c.env(), append([]string{framework.Binary}, c.Command...)...)
-}
-
-// run runs another command of limitd with the container's variables.
-func (c ecsContainer) run(h *netns.Host, command ...string) (string, error) {
-	return h.Run(c.env(), append([]string{framework.Binary}, command...)...)
-}
-
-func TestDeployCloudFormation(t *testing.T) {
+// TestDeployECS follows docs/aws.md with the commands and variables of ecs.yaml. The stacks share one S3 server.
+func TestDeployECS(t *testing.T) {
 	t.Parallel()
-	framework.MustRun(t, awsDir, testenv.Program(t, "cfn-lint"), "ecs.yaml", "ecs-app.yaml")
-	node := readContainer(t, "ecs.yaml", "NodeTask")
-	if want := fmt.Sprintf("--stop-timeout=%ds", node.StopTimeout-10); !slices.Contains(node.Command, want) {
-		t.Errorf("the command %q lacks %s", node.Command, want)
+	s3 := s3test.Start(t)
+	for name, test := range map[string]func(*testing.T, *s3test.Server){
+		"all tasks stop":              testAllTasksStop,
+		"all tasks crash":             testAllTasksCrash,
+		"scale to zero":               testScaleToZero,
+		"all disks are lost":          testAllDisksAreLost,
+		"updates":                     testUpdates,
+		"TLS":                         testTLS,
+		"alarms for memory and nodes": testAlarmsForMemoryAndNodes,
+		"alarm for backups":           testAlarmForBackups,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, s3)
+		})
 	}
-	if check := node.HealthCheck.Command; !slices.Equal(check[:2], []string{"CMD", "/usr/bin/limitd"}) {
-		t.Errorf("the image cannot run the health check %q", check)
+}
+
+// ECS takes tasks out of DNS before it stops them, so their replacements find only each other.
+func testAllTasksStop(t *testing.T, s3 *s3test.Server) {
+	p := newPlatform(t, s3, nil)
+	old := p.startCluster()
+	_, client := p.startSidecar()
+	load := countCalls(t, client)
+	defer load.Stop()
+	p.publish(nil)
+	signalStop(old)
+	live := p.startCluster()
+	p.awaitHandover(old)
+	awaitVotes(live)
+	load.AwaitProgress()
+}
+
+// The restart policy runs the same command on the same disk.
+func testAllTasksCrash(t *testing.T, s3 *s3test.Server) {
+	p := newPlatform(t, s3, nil)
+	live := p.startCluster()
+	_, client := p.startSidecar()
+	framework.WantReply(t, client, "1", "INCR", "calls")
+	for _, tk := range live {
+		tk.Kill()
 	}
+	for _, tk := range live {
+		tk.Process = tk.container.start(tk.Host)
+	}
+	p.awaitHealthy(live)
+	if got := readCount(t, client); got != 1 {
+		t.Errorf("the count is %d, want 1", got)
+	}
+}
+
+// A stack without backups, as in 0.7.0, gets them, and then a new password, under load.
+func testUpdates(t *testing.T, s3 *s3test.Server) {
+	p := newPlatform(t, s3, nil)
+	p.node.Environment = nil
+	p.admin.start(p.adminHost)
+	live := p.startCluster()
+	_, client := p.startSidecar()
+	load := countCalls(t, client)
+	defer load.Stop()
+
+	p.update(values{"RotationArn": "pw\nnew", "FeatureLevel": "8"})
+	live = p.replaceAll(live)
+	live[0].AwaitLog("holding the feature level")
+	framework.Eventually(t, time.Minute, "the cluster makes backups", func() bool { return countBackups(live) > 0 })
+	load.AwaitProgress()
+	load.Stop()
+	moved := hubClient(p.LAN, "6380", "new")
+	framework.WantReply(t, moved, "1", "DEL", "calls")
+	load = countCalls(t, moved)
+	defer load.Stop()
+
+	p.update(values{"RotationArn": "", "Password": "new", "FeatureLevel": ""})
+	live = p.replaceAll(live)
+	load.AwaitProgress()
+	if err := hubClient(p.LAN, "6380", "pw").Get(t.Context(), "calls").Err(); framework.ErrorCode(err) != "WRONGPASS" {
+		t.Errorf("the old password got %v", err)
+	}
+	if strings.Contains(live[0].Out.String(), "holding the feature level") {
+		t.Error("the feature level is still held")
+	}
+}
+
+func tlsParameters(t *testing.T) values {
+	certFile, keyFile := selfSigned(t, "DNS:"+nodesName)
+	cert := framework.ReadText(t, certFile)
+	return values{"TlsCertArn": cert, "TlsKeyArn": framework.ReadText(t, keyFile), "TlsCaArn": cert}
+}
+
+// A stack starts with TLS, and replaces its tasks under load.
+func testTLS(t *testing.T, s3 *s3test.Server) {
+	p := newPlatform(t, s3, tlsParameters(t))
+	live := p.startCluster()
+	if out, err := p.Hub.CLI("health --addr " + live[0].IP); err == nil {
+		t.Errorf("a client without TLS got %s", out)
+	}
+	_, client := p.startSidecar()
+	load := countCalls(t, client)
+	defer load.Stop()
+	p.replaceAll(live)
+	load.AwaitProgress()
 }

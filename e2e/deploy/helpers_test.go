@@ -38,15 +38,20 @@ func shellBlocks(markdown string) []string {
 func proxyOnHub(l *netns.LAN, flags string) (*framework.Process, *redis.Client) {
 	proxy := l.Hub.Start(nil, append([]string{framework.Binary, "proxy", "--listen", "127.0.0.1:6390"}, strings.Fields(flags)...)...)
 	proxy.AwaitLog("found the leader")
+	return proxy, hubClient(l, "6390", "pw")
+}
+
+// hubClient returns a client of a port on the hub's loopback. It never retries.
+func hubClient(l *netns.LAN, port, password string) *redis.Client {
 	l.Names.Store("proxy", "127.0.0.1")
 	client := redis.NewClient(&redis.Options{
-		Addr: "127.0.0.1:1", Password: "pw", Protocol: 2, MaxRetries: -1, ReadTimeout: time.Minute,
+		Addr: "127.0.0.1:1", Password: password, Protocol: 2, MaxRetries: -1, ReadTimeout: time.Minute,
 		Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return l.Dial(ctx, network, "proxy:6390")
+			return l.Dial(ctx, network, "proxy:"+port)
 		},
 	})
 	l.T.Cleanup(func() { client.Close() })
-	return proxy, client
+	return client
 }
 
 const (

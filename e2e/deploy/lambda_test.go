@@ -19,6 +19,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/e2e/framework/netns"
+	"limitd/e2e/framework/s3test"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -137,7 +138,7 @@ func TestDeployLambda(t *testing.T) {
 	if !strings.Contains(framework.ReadText(t, "../../docs/lambda.md"), framework.ReadText(t, awsDir+"handler.py")) {
 		t.Error("docs/lambda.md does not quote handler.py")
 	}
-	p := newPlatform(t, false)
+	p := newPlatform(t, s3test.Start(t), nil)
 	mountLayer(p.Hub)
 	f := startFunction(p.LAN)
 	if got := f.invoke(); !strings.Contains(got, "certainly not charged") {

@@ -136,6 +136,19 @@ func (l *LAN) Dial(ctx context.Context, _, address string) (conn net.Conn, err e
 	return conn, err
 }
 
+// Listen opens a TCP port of the host, until the test ends.
+func (h *Host) Listen(address string) (ln net.Listener) {
+	h.T.Helper()
+	if err := h.inside(func() (err error) {
+		ln, err = net.Listen("tcp4", address)
+		return err
+	}); err != nil {
+		h.T.Fatal(err)
+	}
+	h.T.Cleanup(func() { ln.Close() })
+	return ln
+}
+
 // inside runs f on a thread in the host's network namespace.
 func (h *Host) inside(f func() error) error {
 	ns, err := os.Open("/proc/" + h.PID + "/ns/net")
