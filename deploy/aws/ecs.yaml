@@ -105,7 +105,10 @@ Conditions:
   HasBucketName: !Not [!Equals [!Ref BucketName, ""]]
   HasEmail: !Not [!Equals [!Ref AlarmEmail, ""]]
   HasFlags: !Not [!Equals [!Ref Flags, ""]]
-  HasTls: !Not [!Equals [!Ref TlsCertArn, ""]]
+  HasTls: !And
+    - !Not [!Equals [!Ref TlsCertArn, ""]]
+    - !Not [!Equals [!Ref TlsKeyArn, ""]]
+    - !Not [!Equals [!Ref TlsCaArn, ""]]
   Rotates: !Not [!Equals [!Ref RotationArn, ""]]
 
 Resources:
@@ -228,8 +231,6 @@ Resources:
 
   ExecutionRole:
     Type: AWS::IAM::Role
-    Metadata:
-      cfn-lint: {config: {ignore_checks: [W1030]}} # the rule CompleteTls excludes empty values
     Properties:
       AssumeRolePolicyDocument:
         Version: "2012-10-17"

@@ -141,6 +141,9 @@ func (v values) evaluate(n *yaml.Node) {
 		n.SetString(strconv.FormatBool(args[0].Value == args[1].Value))
 	case "!Not":
 		n.SetString(strconv.FormatBool(args[0].Value != "true"))
+	case "!And":
+		anyFalse := slices.ContainsFunc(args, func(arg *yaml.Node) bool { return arg.Value != "true" })
+		n.SetString(strconv.FormatBool(!anyFalse))
 	case "!If":
 		*n = *args[2]
 		if v[args[0].Value] == "true" {
