@@ -8,28 +8,25 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"limitd/cluster/internal/recovery"
 )
 
 // SaveSnapshot writes the state as a verified stream into the directory backups of
 // the data directory and returns the file's path. The leader's has all that was answered before
 // the call; a follower's may lack what was agreed in the last heartbeat timeout. Without a leader it
 // is what this node knows.
-func (n *Node) SaveSnapshot() (string, error) { return n.saveSnapshot("", true) }
+func (n *Node) SaveSnapshot() (string, error) { return n.saveSnapshot("") }
 
 // downloadName guards the name that OpenBackup uses. It is fixed, so the next download
 // replaces anything that a crash left behind.
 var downloadName sync.Mutex
 
 // OpenBackup is SaveSnapshot into a file that disappears when it is closed.
-func (n *Node) OpenBackup() (*os.File, error) { return n.openBackup(true) }
-
-// OpenFinalBackup is OpenBackup of what this node has applied, without a wait for a leader.
-func (n *Node) OpenFinalBackup() (*os.File, error) { return n.openBackup(false) }
-
-func (n *Node) openBackup(current bool) (*os.File, error) {
+func (n *Node) OpenBackup() (*os.File, error) {
 	downloadName.Lock()
 	defer downloadName.Unlock()
-	path, err := n.saveSnapshot(".download", current)
+	path, err := n.saveSnapshot(".download")
 	if err != nil {
 		return nil, err
 	}
@@ -37,12 +34,18 @@ func (n *Node) openBackup(current bool) (*os.File, error) {
 	return os.Open(path)
 }
 
-func (n *Node) saveSnapshot(name string, current bool) (string, error) {
+// OpenFinalBackup is OpenBackup after Close. Like a recovery, it includes the entries that the node did not know
+// to be committed, so it needs no quorum. It can be called only once.
+func (n *Node) OpenFinalBackup() (*os.File, error) {
+	return recovery.Export(n.cfg.DataDir, n.replica.RaftID, n.replica.Logs.Kind, n.replica.FSM)
+}
+
+func (n *Node) saveSnapshot(name string) (string, error) {
 	r := n.replica.Raft()
 	if r == nil {
 		return "", errors.New("save snapshot: this node is not in a cluster yet")
 	}
-	if current && !n.awaitCurrent(saveWait*n.cfg.Heartbeat) {
+	if !n.awaitCurrent(saveWait * n.cfg.Heartbeat) {
 		if n.peers.LeaderKnown() {
 			return "", errors.New("save snapshot: this node is not caught up: retry shortly, or use another node")
 		}

@@ -57,7 +57,7 @@ func (n *Node) CreateUpload() (*os.File, error) {
 func (n *Node) Retire() { n.members.Retire() }
 
 // TryRetire is Retire, and reports whether the cluster can go on without this node.
-func (n *Node) TryRetire() bool { return !n.members.Retire() }
+func (n *Node) TryRetire() bool { return n.members.Retire() }
 
 // PlanRecovery asks all nodes, and changes nothing. An error says why there must be no recovery.
 func (n *Node) PlanRecovery() (RecoveryPlan, error) { return n.members.PlanRecovery() }

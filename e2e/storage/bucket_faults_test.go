@@ -69,7 +69,7 @@ func TestBucketThatFailsCostsNoCallAndNoBackup(t *testing.T) {
 // The figures of docs/backup.md come from this test's log.
 func TestBucketTakesAMillionKeys(t *testing.T) {
 	c := newBucketCluster(t, s3test.Start(t))
-	c.replace("--backup-every=15s")
+	c.replace("--backup-every=15s", "--stop-timeout=45s")
 	client := c.dial(0)
 	for i := range 1000 {
 		pipe := client.Pipeline()
@@ -105,6 +105,13 @@ func TestBucketTakesAMillionKeys(t *testing.T) {
 	for i, when := range []string{"between backups", "during a backup"} {
 		t.Logf("%s (%v each): p99 %v, longest %v", when, time.Duration(len(calls[i]))*gap/backups, timing.Percentile(calls[i], 99), timing.Percentile(calls[i], 100))
 	}
+	for _, p := range c.nodes {
+		p.Cmd.Process.Signal(syscall.SIGTERM)
+	}
+	c.awaitLog("stopping for a final backup", 1)
+	began := time.Now()
+	c.awaitLog("uploaded a final backup", 3)
+	t.Logf("the final backups took %v", time.Since(began))
 	c.replace()
 	c.cli(0, "has started", "cluster", "init", "--from", c.url())
 	if keys := c.dial(0).DBSize(t.Context()).Val(); keys < 1_000_000 {

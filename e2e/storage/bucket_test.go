@@ -15,6 +15,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/e2e/framework/s3test"
+	"limitd/internal/testutil/testenv"
 )
 
 // bucketCluster is three nodes with --init-once, which back up under the test's name with a role's credentials.
@@ -45,10 +46,14 @@ func (c *bucketCluster) replace(flags ...string) {
 	}
 }
 
-// cli runs a command with a static key.
+// startCLI starts a command with a static key.
+func (c *bucketCluster) startCLI(args ...string) *framework.Process {
+	return framework.LaunchProgram(c.t, framework.Binary, s3test.KeyEnv(c.s3.URL), c.t.TempDir(), "cli", append(args, "--addr", framework.Addr(c.ports[0]))...)
+}
+
 func (c *bucketCluster) cli(code int, text string, args ...string) {
 	c.t.Helper()
-	p := framework.LaunchProgram(c.t, framework.Binary, s3test.KeyEnv(c.s3.URL), c.t.TempDir(), "cli", append(args, "--addr", framework.Addr(c.ports[0]))...)
+	p := c.startCLI(args...)
 	if got := p.Wait(time.Minute); got != code || !strings.Contains(p.Out.String(), text) {
 		c.t.Fatalf("%q: code %d, want %d and %q", args, got, code, text)
 	}
@@ -132,6 +137,46 @@ func TestBucketOutlivesAllNodes(t *testing.T) {
 	stranger := "v1-20200101T000000Z-" + strings.Repeat("f", 32) + "-g1-i9-from-none-4-AAAAAAAA.snapshot"
 	c.s3.Write(c.prefix+"/"+stranger, "text")
 	c.cli(2, stranger, "snapshot", "inspect", c.url())
+}
+
+// The only survivor has restarted without a quorum, so it has applied none of its log. A restore has already chosen an
+// older backup, and its nodes arrive while the survivor's slow upload is under way.
+func TestBucketRestoreWaitsForTheLastSurvivor(t *testing.T) {
+	t.Parallel()
+	old := newBucketCluster(t, s3test.Start(t))
+	old.replace("--stop-timeout=30s")
+	old.awaitLog("uploaded a backup", 1)
+	testenv.Must(t, old.dial(0).IncrBy(t.Context(), "calls", 101).Err())
+	leader := old.nodes[slices.IndexFunc(old.nodes, func(p *framework.Process) bool { return strings.Contains(p.Out.String(), "uploaded a backup") })]
+	for _, p := range old.nodes {
+		p.Kill()
+	}
+	survivor := restart(leader)
+
+	c := newBucketCluster(t, old.s3)
+	c.replace()
+	c.nodes[2].Kill()
+	restore := c.startCLI("cluster", "init", "--from", c.url())
+	restore.AwaitLog("using s3://")
+	c.s3.Fail(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, ".snapshot") {
+			time.Sleep(6 * time.Second)
+		}
+		next.ServeHTTP(w, r)
+	})
+	survivor.Cmd.Process.Signal(syscall.SIGTERM)
+	survivor.AwaitLog("stopping for a final backup")
+	restart(c.nodes[2])
+	restore.AwaitLog("has started")
+	if got := c.dial(0).Get(t.Context(), "calls").Val(); got != "101" {
+		t.Errorf("the restored count is %q", got)
+	}
+}
+
+func restart(old *framework.Process) *framework.Process {
+	p := framework.LaunchProgram(old.T, framework.Binary, old.Cmd.Env, old.Cmd.Dir, old.Name, old.Cmd.Args[1:]...)
+	p.AwaitLog("msg=serving")
+	return p
 }
 
 func TestBucketWithAnothersMarkerNeedsAnOperator(t *testing.T) {

@@ -80,7 +80,8 @@ func (b *Bucket) Prune(ctx context.Context, safe string, keep time.Duration) err
 	if err != nil {
 		return err
 	}
-	names := expired(entries(objects), safe, keep)
+	_, names := notices(objects)
+	names = append(names, expired(entries(objects), safe, keep)...)
 	for _, name := range names[:min(len(names), maxRemovals)] {
 		if err := b.objects.Delete(ctx, name); err != nil {
 			return err

@@ -65,20 +65,22 @@ func entries(objects []s3.Object) (all []Entry) {
 }
 
 // heads returns the newest backup of each cluster that has no successor. A cluster that was restored
-// from another succeeds it, unless the other has outlived it, as after a rehearsal.
+// from another succeeds it, unless the other has gone on beside it, as in a rehearsal.
 func heads(all []Entry) []Entry {
 	newest, source := map[string]Entry{}, map[string]string{}
+	began := map[string]time.Time{}
 	for _, e := range all {
+		began[e.Cluster] = cmp.Or(began[e.Cluster], e.Taken)
 		source[e.Cluster] = cmp.Or(source[e.Cluster], e.Source) // a new member may not know it yet
 		if e.whole {
 			newest[e.Cluster] = e
 		}
 	}
 	left := maps.Clone(newest)
-	for id, e := range newest {
+	for id := range newest {
 		ancestor := source[id]
 		for range source { // the bound matters only if names form a cycle
-			if !newest[ancestor].Taken.After(e.Taken) {
+			if !newest[ancestor].Taken.After(began[id]) {
 				delete(left, ancestor)
 			}
 			ancestor = source[ancestor]

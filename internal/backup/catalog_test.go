@@ -49,6 +49,7 @@ func TestPrefixStandsForTheLastDescendant(t *testing.T) {
 		"a:1:90@1 b:1:5@2":              "a:1:90@1 b:1:5@2",    // it has come back empty
 		"a:1:90@1 b<a:1:8@2 c<a:1:5@3":  "b<a:1:8@2 c<a:1:5@3", // two restores of one cluster
 		"a:1:90@1 b<a:1:8@2 a:1:99@3":   "b<a:1:8@2 a:1:99@3",  // a rehearsal
+		"b<a:1:8@2 a:1:99@3 b<a:1:9@4":  "a:1:99@3 b<a:1:9@4",
 	} {
 		all, words := parse(text)
 		var got []string

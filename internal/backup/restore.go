@@ -35,6 +35,9 @@ func Choose(ctx context.Context, location string) (Choice, error) {
 		return Choice{}, err
 	}
 	if name == "" {
+		if stopping, _ := notices(objects); stopping {
+			return Choice{}, ErrStopping
+		}
 		return b.chooseHead(heads(entries(objects)))
 	}
 	objects = slices.DeleteFunc(objects, func(o s3.Object) bool { return o.Name != name })
@@ -58,8 +61,11 @@ func (b *Bucket) chooseHead(heads []Entry) (Choice, error) {
 	for _, e := range heads {
 		fmt.Fprintf(&list, "\n  %v, %d bytes", Choice{b, e.Name, e.Taken}, e.Size)
 	}
-	return Choice{}, fmt.Errorf("%s has backups of %d clusters, and none continues the others. Give one of their newest:%s", b, len(heads), &list)
+	return Choice{}, fmt.Errorf("%s has backups of %d clusters, and none continues the others. Give one of their newest, and later move the other clusters' objects away:%s", b, len(heads), &list)
 }
+
+// Name returns the name of the backup's object.
+func (c Choice) Name() string { return c.name }
 
 // String returns the backup's URL and age.
 func (c Choice) String() string {

@@ -14,6 +14,14 @@ const (
 	initPoll   = 500 * time.Millisecond
 )
 
+// Renewable is a backup of which a newer one can appear.
+type Renewable interface {
+	// Renew reports whether what was read may be outdated. The next read then starts anew.
+	Renew(context.Context) bool
+}
+
+var errOutdated = errors.New("there is a newer backup")
+
 // Init has a node start a cluster, from backup unless that is nil, and waits until the cluster serves.
 // It returns false if there is a cluster already. Until the timeout, it reports to waiting what is missing.
 func (c Client) Init(ctx context.Context, timeout time.Duration, lost []string, backup io.Reader, waiting func(reason string)) (created bool, err error) {
@@ -45,6 +53,9 @@ func (c Client) Init(ctx context.Context, timeout time.Duration, lost []string, 
 			created, outcome = s.init(ctx, timeout, lost, backup, pause)
 			return nil
 		})
+		if outcome == errOutdated {
+			continue // an upload belongs to its connection
+		}
 		if err == nil {
 			err = outcome
 			break
@@ -70,13 +81,19 @@ func (s *session) init(ctx context.Context, timeout time.Duration, lost []string
 	if len(lost) > 0 {
 		command = append(command, "LOST", strings.Join(lost, ","))
 	}
-	reply, err := s.call(ctx, timeout, command...)
+	attempt := func() (any, error) {
+		if r, ok := backup.(Renewable); ok && r.Renew(ctx) {
+			return nil, errOutdated
+		}
+		return s.call(ctx, timeout, command...)
+	}
+	reply, err := attempt()
 	for errorCode(err) == "TRYAGAIN" {
 		text, _ := ErrorReply(err)
 		if !pause(strings.TrimPrefix(text, "TRYAGAIN ")) {
 			break
 		}
-		reply, err = s.call(ctx, timeout, command...)
+		reply, err = attempt()
 	}
 	if err != nil || reply == int64(0) {
 		return false, err

@@ -58,7 +58,14 @@ func (s *survey) hasMajority(x sighting) bool { return 2*x.listed > s.listed }
 
 // outnumbers reports whether x has more addresses than own can have, and has not been replaced by it.
 func (s *survey) outnumbers(x, own sighting) bool {
-	return !own.succeeds(x.History) && x.listed > own.listed+s.untried
+	return !own.replaces(x) && x.listed > own.listed+s.untried
+}
+
+// replaces reports whether a new proxy prefers s to its ancestor. A restore may be only a rehearsal, so it yields
+// to an ancestor that has a leader and more addresses.
+func (s sighting) replaces(ancestor sighting) bool {
+	mayBeRehearsal := s.Cluster != ancestor.Cluster && ancestor.led && ancestor.listed > s.listed
+	return s.succeeds(ancestor.History) && !mayBeRehearsal
 }
 
 // complete reports whether every listed address has answered for some history.
@@ -73,7 +80,7 @@ func (s *survey) complete() bool {
 // lastSuccessor follows the recoveries and restores of x among the listed addresses. Without any, it returns x.
 func lastSuccessor(seen []sighting, x sighting) sighting {
 	for range seen {
-		if i := slices.IndexFunc(seen, func(y sighting) bool { return y.listed > 0 && y.succeeds(x.History) }); i >= 0 {
+		if i := slices.IndexFunc(seen, func(y sighting) bool { return y.listed > 0 && y.replaces(x) }); i >= 0 {
 			x = seen[i]
 		}
 	}
@@ -105,7 +112,7 @@ func (s *since) lasted(d time.Duration, now time.Time, holds bool) bool {
 // chooser decides which history the proxy serves. Each history has its own counts, so proxies that
 // serve different ones would each admit the full limits. It reads no clock.
 //
-// A new proxy takes the cluster with the most addresses, but prefers a recovery or restore of that one,
+// A new proxy takes the cluster with the most addresses, but prefers a recovery of that one,
 // however few addresses it has. The former members may only be cut off, and still have a leader.
 //
 // The proxy moves to another cluster that is among its addresses and has a leader, in these cases
@@ -181,7 +188,7 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	case replaced:
 		*c = chooser{served: others[0].History}
 		return "every address leads to it"
-	case c.guessed && majority && !own.succeeds(others[0].History):
+	case c.guessed && majority && !own.replaces(others[0]):
 		c.choose(now, lastSuccessor(seen, others[0]), s)
 		return outnumbered
 	case abandoned && majority:

@@ -69,14 +69,31 @@ func (s *server) backUp(ctx context.Context, keep time.Duration) error {
 	return nil
 }
 
-// closeWithBackup closes a node that answers no more calls, and uploads what it has applied.
+// announceStop keeps a restore from choosing its backup while this node may yet upload a newer one. If the node does not
+// stop promptly, it leaves a notice in the bucket, until withdraw is called or the deadline passes.
+func (s *server) announceStop(deadline time.Time) (withdraw func()) {
+	notice := s.bucket.StopNotice(s.node.Status().RaftID, deadline.Add(leastFinalTime))
+	ctx, cancel := context.WithCancel(context.Background())
+	posted := make(chan bool)
+	go func() { posted <- osutil.Sleep(ctx, time.Second) && notice.Post(ctx) == nil }()
+	return func() {
+		cancel()
+		if <-posted {
+			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+			defer cancel()
+			notice.Withdraw(ctx) // otherwise it expires
+		}
+	}
+}
+
+// closeWithBackup closes a node that answers no more calls, and uploads all that its log has.
 //
-// A leader applies each call before the answer. So if every node that cannot hand over does this, the backup with the
+// A majority has each call before the answer. So if most voters do this, the backup with the
 // highest index has all acknowledged calls, in whatever order the nodes stop.
 func (s *server) closeWithBackup(deadline time.Time) error {
 	source := s.node.Status().Source
-	file, err := s.node.OpenFinalBackup()
 	closed := s.node.Close()
+	file, err := s.node.OpenFinalBackup()
 	if err != nil {
 		return errors.Join(closed, fmt.Errorf("the final backup failed: %w", err))
 	}

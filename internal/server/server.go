@@ -263,6 +263,9 @@ func (s *server) accept(ln net.Listener, mode resp.Mode) {
 // and closes the rooms.
 func (s *server) stop() error {
 	deadline := time.Now().Add(s.stopTimeout)
+	if s.bucket != nil && s.node.Status().Term > 0 {
+		defer s.announceStop(deadline)()
+	}
 	handedOver := s.node.TryRetire()
 	finalBackup := !handedOver && s.bucket != nil
 	s.endChores()

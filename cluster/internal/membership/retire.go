@@ -16,36 +16,41 @@ import (
 const ShrinkTime = 8 * time.Second
 
 // Retire marks this node as stopping, and waits for up to Config.StopTimeout until the quorum does not need it.
-// It reports whether the node has given up on that, so that its data may have no other copy soon.
-func (ms *Manager) Retire() (stranded bool) {
+// It returns false if it gives up on that.
+func (ms *Manager) Retire() (handedOver bool) {
 	ms.retiring.Store(true)
 	if !ms.InPool() {
-		return false
+		return true
 	}
 	ms.Log.Info("waiting for the votes of stopping nodes to move to spares", "at_most", ms.Cfg.StopTimeout)
 	deadline := time.Now().Add(ms.Cfg.StopTimeout)
+	lastSettled := time.Now()
 	// The first pause lets a promotion that is under way finish, and other nodes get their signals.
 	for pause := env.CheckEvery; ms.Life.Sleep(pause); pause = pollEvery {
 		if ms.Life.IsHalted() || ms.removed.reason() != nil || !ms.InPool() {
-			return false
+			return true
 		}
 		members, settled, someStay := ms.askPool()
 		if settled && votes.MayStop(cmp.Or(ms.replica.Pool().Voters, ms.Cfg.Voters), members) {
-			return false
-		}
-		left := time.Until(deadline)
-		if ms.Cfg.FinalBackup && left < ms.Cfg.StopTimeout/3 && !someStay {
-			ms.Log.Warn("no node can take over; stopping for a final backup", "time_left", left.Round(time.Second))
 			return true
+		}
+		if settled {
+			lastSettled = time.Now()
+		}
+		mayHandOver := someStay && time.Since(lastSettled) < ShrinkTime // otherwise the quorum is lost
+		left := time.Until(deadline)
+		if ms.Cfg.FinalBackup && left < ms.Cfg.StopTimeout/3 && !mayHandOver {
+			ms.Log.Warn("no node can take over; stopping for a final backup", "time_left", left.Round(time.Second))
+			return false
 		}
 		// A listed node returns with its disk, so its cluster keeps all voters and waits for it.
 		ms.overdue.Store(ms.Cfg.Discover != nil && left < ShrinkTime)
 		if left < 0 {
 			ms.Log.Warn("the votes did not move to spares in time; stopping anyway", "waited", ms.Cfg.StopTimeout, "raise", "--stop-timeout")
-			return true
+			return false
 		}
 	}
-	return false
+	return true
 }
 
 // askPool asks all members anew. settled says that a leader has committed their configuration, and

@@ -1,14 +1,17 @@
 package cmdutil
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"limitd/internal/backup"
 	"limitd/internal/backup/s3"
+	"limitd/internal/base/osutil"
 )
 
 // OpenBackup opens a file, standard input for "-", or the backup that an S3 URL stands for.
@@ -18,31 +21,55 @@ func OpenBackup(cmd *cobra.Command, from string) (io.ReadCloser, error) {
 		return io.NopCloser(cmd.InOrStdin()), nil
 	case s3.IsURL(from):
 		_, err := backup.Choose(cmd.Context(), from)
+		if err == backup.ErrStopping {
+			err = nil
+		}
 		return &download{cmd: cmd, from: from}, err
 	}
 	return os.Open(from)
 }
 
-// download chooses its backup at the first read. While a command waits for new nodes, the old ones may upload a newer one.
+// download chooses its backup at the first read. It is a client.Renewable, because the old nodes may upload a newer
+// one while a command waits for new nodes.
 type download struct {
-	cmd  *cobra.Command
-	from string
-	body io.ReadCloser
+	cmd    *cobra.Command
+	from   string
+	choice backup.Choice
+	body   io.ReadCloser
 }
 
 func (d *download) Read(b []byte) (int, error) {
 	if d.body == nil {
-		choice, err := backup.Choose(d.cmd.Context(), d.from)
-		if err != nil {
-			return 0, err
-		}
-		fmt.Fprintln(d.cmd.ErrOrStderr(), "using", choice)
-		d.body, err = choice.Open(d.cmd.Context())
-		if err != nil {
+		if err := d.open(d.cmd.Context()); err != nil {
 			return 0, err
 		}
 	}
 	return d.body.Read(b)
+}
+
+func (d *download) open(ctx context.Context) (err error) {
+	d.choice, err = backup.Choose(ctx, d.from)
+	if err == backup.ErrStopping {
+		fmt.Fprintln(d.cmd.ErrOrStderr(), "waiting:", err)
+	}
+	for err == backup.ErrStopping && osutil.Sleep(ctx, time.Second) {
+		d.choice, err = backup.Choose(ctx, d.from)
+	}
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(d.cmd.ErrOrStderr(), "using", d.choice)
+	d.body, err = d.choice.Open(ctx)
+	return err
+}
+
+func (d *download) Renew(ctx context.Context) bool {
+	if now, err := backup.Choose(ctx, d.from); err == nil && now.Name() == d.choice.Name() {
+		return false
+	}
+	d.Close()
+	d.body = nil
+	return true
 }
 
 func (d *download) Close() error {

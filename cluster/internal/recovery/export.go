@@ -1,0 +1,68 @@
+package recovery
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"limitd/cluster/internal/logstore"
+	"limitd/fsm"
+	"limitd/snapshot"
+)
+
+// Export returns a backup of a node that has just been closed, with all that its log holds. The file
+// disappears when it is closed, and the node's own files stay as they are.
+//
+// It continues the node's state, because there may be no room for a second table.
+func Export(dataDir, raftID, store string, state *fsm.FSM) (*os.File, error) {
+	lock, err := lockStopped(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close()
+	s := &survivor{dir: dataDir, store: store, state: state, Survey: Survey{RaftID: raftID}}
+	if err := s.catchUp(); err != nil {
+		return nil, err
+	}
+	next, err := makeNext(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(next)
+	if err := snapshot.CopyFile(dataDir, next); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if err := s.writeSnapshot(next, only(raftID, ""), logstore.FirstWatermark(raftID, s.LastIndex(), s.term)); err != nil {
+		return nil, err
+	}
+	copied, err := snapshot.OpenStore(next, snapshot.Options{})
+	if err != nil {
+		return nil, err
+	}
+	defer copied.Close()
+	path := filepath.Join(next, "backup")
+	if _, err := copied.SaveTo(path); err != nil {
+		return nil, err
+	}
+	return os.Open(path)
+}
+
+// catchUp applies the entries that s.state lacks.
+func (s *survivor) catchUp() error {
+	var stored snapshot.Meta
+	r, err := snapshot.OpenOffline(s.dir)
+	if err == nil {
+		stored = r.Meta()
+		r.Close()
+	} else if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, snapshot.ErrNoSnapshot) {
+		return err
+	}
+	if stored.Last > s.state.State().Last {
+		return errors.New("the node was still loading a snapshot")
+	}
+	s.SnapshotIndex = max(stored.Index, s.state.Applied())
+	err = s.readLog(stored)
+	s.LastTerm = max(s.LastTerm, s.term, stored.Term)
+	return err
+}
