@@ -26,6 +26,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		Voters:            cfg.Peers.Voters,
 		StopTimeout:       time.Duration(cfg.Process.StopTimeout),
 		FinalBackup:       cfg.Backup.To != "",
+		BackupURL:         cfg.Backup.To,
 		NonVoter:          join.NonVoter,
 		DataDir:           self.Data,
 		Insecure:          cfg.Peers.Insecure,

@@ -38,10 +38,22 @@ func (g initGuard) Claim() error {
 	return g.bucket.Claim(g.ctx, g.raftID)
 }
 
+// markOnceMember writes a missing marker. The leader does too, but during an upgrade it may be of a release without backups.
+func (s *server) markOnceMember(ctx context.Context) {
+	for pause := time.Second; osutil.Sleep(ctx, pause); {
+		if st := s.node.Status(); st.ClusterID != "" {
+			if s.bucket.Mark(ctx, st.RaftID) == nil {
+				return
+			}
+			pause = retryBackup
+		}
+	}
+}
+
 // initOnce tries to start an empty cluster, until this node is in a cluster or ctx ends.
 func (s *server) initOnce(ctx context.Context) {
 	guard := initGuard{ctx: ctx, bucket: s.bucket, raftID: s.node.Status().RaftID}
-	logged := ""
+	reason, times := "", 0
 	for ; ctx.Err() == nil && s.node.Status().Term == 0; osutil.Sleep(ctx, time.Second) {
 		// InitWith checks too, but would hold up a join or a restore while the bucket hangs.
 		err := guard.Check()
@@ -51,10 +63,13 @@ func (s *server) initOnce(ctx context.Context) {
 		if err == nil || errors.Is(err, cluster.ErrClusterExists) {
 			return
 		}
-		// A node that is joining a cluster must not advise a restore.
-		if strings.HasPrefix(s.node.Status().Waiting, "no cluster was found") && err.Error() != logged {
-			logged = err.Error()
-			s.log.Info("--init-once starts no cluster now", "reason", err)
+		joining := !strings.HasPrefix(s.node.Status().Waiting, "no cluster was found")
+		if joining || err.Error() != reason {
+			reason, times = err.Error(), 0
+		}
+		times++
+		if times == 3 { // in a normal start, another founder causes brief refusals
+			s.log.Warn("--init-once starts no cluster now", "reason", err)
 		}
 	}
 }

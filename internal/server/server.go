@@ -167,6 +167,7 @@ func (s *server) startChores(o Options, maxMemory int64) {
 	}
 	if o.Config.Peers.InitOnce {
 		go s.initOnce(ctx)
+		go s.markOnceMember(ctx)
 	}
 	if every := time.Duration(o.Config.Log.StatusEvery); every > 0 {
 		go s.logStatus(ctx, o.StatusLog, every, maxMemory)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 )
 
@@ -50,7 +51,10 @@ func (s *server) healthyVoters() (n int) {
 
 // countCalls returns the commands and requests so far, and those that have failed through no fault of the caller.
 func (s *server) countCalls() (calls, failed uint64) {
-	for _, command := range s.svc.Metrics.AllCommands() {
+	for name, command := range s.svc.Metrics.AllCommands() {
+		if slices.Contains([]string{"rl.link", "rl.probe", "rl.run", "rl.batch", "rl.resume"}, name) {
+			continue // these are the proxies' own
+		}
 		_, n := command.Spread()
 		calls += n
 	}

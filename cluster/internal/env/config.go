@@ -48,6 +48,8 @@ type Config struct {
 	StopTimeout time.Duration
 	// FinalBackup makes cluster.Node.Retire leave a third of StopTimeout for a backup, if no member stays.
 	FinalBackup bool
+	// BackupURL is where the backups are, for the advice of a node that finds no cluster. It may be empty.
+	BackupURL string
 
 	// Join asks a running cluster to take in this node, which waits under RaftID. It is
 	// called while the data directory is empty, again and again until it returns nil or an

@@ -156,6 +156,9 @@ func (ms *Manager) noClusterFound(found neighbours) error {
 	if ms.sawCluster() {
 		return fmt.Errorf("no cluster was found: %w", errSawCluster(ms.Cfg.ID))
 	}
+	if url := ms.Cfg.BackupURL; url != "" {
+		return fmt.Errorf("no cluster was found: restore a lost one with `limitd cluster init --from %s`. A first one needs `limitd cluster init` or --init-once", url)
+	}
 	return errors.New("no cluster was found: restore a lost one with `limitd cluster init --from FILE`, or start an empty one with `limitd cluster init`")
 }
 
