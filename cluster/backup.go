@@ -40,6 +40,10 @@ func (n *Node) OpenFinalBackup() (*os.File, error) {
 	return recovery.Export(n.cfg.DataDir, n.replica.RaftID, n.replica.Logs.Kind, n.replica.FSM)
 }
 
+// LastTerm returns the term of this node's last entry, also after Close. Of two logs, the one with
+// the higher last term has all that the other has committed.
+func (n *Node) LastTerm() uint64 { return n.replica.LastTerm() }
+
 func (n *Node) saveSnapshot(name string) (string, error) {
 	r := n.replica.Raft()
 	if r == nil {

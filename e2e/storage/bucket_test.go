@@ -134,7 +134,14 @@ func TestBucketOutlivesAllNodes(t *testing.T) {
 	}
 	c.cli(0, "Start it", "snapshot", "restore", c.url(), "--data-dir", "data", "--node", "n1")
 
-	stranger := "v1-20200101T000000Z-" + strings.Repeat("f", 32) + "-g1-i9-from-none-4-AAAAAAAA.snapshot"
+	for _, p := range c.nodes {
+		p.Kill()
+	}
+	time.Sleep(time.Second) // S3's times are whole seconds
+	c.s3.Write(c.prefix+"/stopping-20200101T000000Z-n1", "\n")
+	c.cli(0, "without a final backup", "snapshot", "inspect", c.url())
+
+	stranger := "v1-20200101T000000Z-" + strings.Repeat("f", 32) + "-g1-t1-i9-from-none-4-AAAAAAAA.snapshot"
 	c.s3.Write(c.prefix+"/"+stranger, "text")
 	c.cli(2, stranger, "snapshot", "inspect", c.url())
 }

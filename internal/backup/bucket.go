@@ -36,8 +36,8 @@ func New(location string) (*Bucket, error) {
 // String returns the URL, which ends in a slash.
 func (b *Bucket) String() string { return b.objects.String() }
 
-// Upload verifies a backup, stores it and reads it back. source is the cluster from which its cluster was restored, or "".
-func (b *Bucket) Upload(ctx context.Context, file io.ReaderAt, source string) (name string, _ snapshot.Info, _ error) {
+// Upload verifies a backup, stores it and reads it back. FORMAT.md describes source, which may be "", and term.
+func (b *Bucket) Upload(ctx context.Context, file io.ReaderAt, source string, term uint64) (name string, _ snapshot.Info, _ error) {
 	hash := sha256.New()
 	info, err := snapshot.Inspect(io.TeeReader(io.NewSectionReader(file, 0, 1<<62), hash))
 	if err != nil {
@@ -46,7 +46,7 @@ func (b *Bucket) Upload(ctx context.Context, file io.ReaderAt, source string) (n
 	if info.Header.ClusterID == [16]byte{} {
 		return "", info, errors.New("this node does not have its cluster's state yet")
 	}
-	name = newName(info, source)
+	name = newName(info, source, term)
 	content := s3.Content{SectionReader: io.NewSectionReader(file, 0, info.Bytes), SHA256: [sha256.Size]byte(hash.Sum(nil))}
 	if err := b.objects.Put(ctx, name, content); err != nil {
 		return "", info, err

@@ -23,9 +23,9 @@ const (
 // Entry is a backup in a bucket, as its name describes it. FORMAT.md has the fields.
 type Entry struct {
 	s3.Object
-	Taken             time.Time
-	Cluster, Source   string
-	Generation, Index uint64
+	Taken                   time.Time
+	Cluster, Source         string
+	Generation, Term, Index uint64
 
 	whole bool // the object has the size that its name states
 }
@@ -34,13 +34,13 @@ type Entry struct {
 func TimeOf(h snapshot.Header) time.Time { return time.Unix(0, h.T+h.Offset).UTC() }
 
 // newName never repeats a name, so that a failed upload cannot replace a good backup.
-func newName(info snapshot.Info, source string) string {
+func newName(info snapshot.Info, source string, term uint64) string {
 	h := info.Header
-	return fmt.Sprintf("v1-%s-%x-g%d-i%d-from-%s-%d-%s%s",
-		TimeOf(h).Format(timeLayout), h.ClusterID, h.Generation, h.Last, cmp.Or(source, "none"), info.Bytes, rand.Text()[:8], suffix)
+	return fmt.Sprintf("v1-%s-%x-g%d-t%d-i%d-from-%s-%d-%s%s",
+		TimeOf(h).Format(timeLayout), h.ClusterID, h.Generation, term, h.Last, cmp.Or(source, "none"), info.Bytes, rand.Text()[:8], suffix)
 }
 
-var nameSyntax = regexp.MustCompile(`^v1-(\w{16})-([0-9a-f]{32})-g(\d{1,18})-i(\d{1,18})-from-(?:none|([0-9a-f]{32}))-(\d+)-\w{8}\.snapshot$`)
+var nameSyntax = regexp.MustCompile(`^v1-(\w{16})-([0-9a-f]{32})-g(\d{1,18})-t(\d{1,18})-i(\d{1,18})-from-(?:none|([0-9a-f]{32}))-(\d+)-\w{8}\.snapshot$`)
 
 // entries returns the objects that have the name of a backup, each cluster's from the oldest to the newest.
 func entries(objects []s3.Object) (all []Entry) {
@@ -53,13 +53,14 @@ func entries(objects []s3.Object) (all []Entry) {
 		if err != nil {
 			continue
 		}
-		e := Entry{Object: o, Taken: taken, Cluster: m[2], Source: m[5], whole: m[6] == fmt.Sprint(o.Size)}
+		e := Entry{Object: o, Taken: taken, Cluster: m[2], Source: m[6], whole: m[7] == fmt.Sprint(o.Size)}
 		e.Generation, _ = strconv.ParseUint(m[3], 10, 64)
-		e.Index, _ = strconv.ParseUint(m[4], 10, 64)
+		e.Term, _ = strconv.ParseUint(m[4], 10, 64)
+		e.Index, _ = strconv.ParseUint(m[5], 10, 64)
 		all = append(all, e)
 	}
 	slices.SortFunc(all, func(a, b Entry) int {
-		return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Index, b.Index), a.Uploaded.Compare(b.Uploaded))
+		return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), a.Uploaded.Compare(b.Uploaded))
 	})
 	return all
 }

@@ -12,7 +12,8 @@ import (
 )
 
 // parse makes objects from words such as "b<a:2:70@30". That is a backup of cluster b, which was restored from a,
-// in generation 2 at index 70, and 30 hours after some midnight. A "!" in front truncates it.
+// in generation 2 at index 70, and 30 hours after some midnight. A "!" in front truncates it, and a "+" at
+// the end raises its term.
 func parse(text string) (all []Entry, words map[string]string) {
 	var objects []s3.Object
 	words = map[string]string{}
@@ -26,7 +27,7 @@ func parse(text string) (all []Entry, words map[string]string) {
 		if len(clusters) > 1 {
 			source = fmt.Sprintf("%x", [16]byte{clusters[2]})
 		}
-		o := s3.Object{Name: newName(info, source), Size: info.Bytes, Uploaded: TimeOf(info.Header)}
+		o := s3.Object{Name: newName(info, source, 1+uint64(strings.Count(word, "+"))), Size: info.Bytes, Uploaded: TimeOf(info.Header)}
 		if truncated {
 			o.Size--
 		}
@@ -41,6 +42,7 @@ func TestPrefixStandsForTheLastDescendant(t *testing.T) {
 		"":                              "",
 		"a:1:9@1 a:1:10@2":              "a:1:10@2",
 		"a:1:9@1 !a:1:10@2":             "a:1:9@1",
+		"a:1:12@3 a:1:11@2+":            "a:1:11@2+", // a deposed leader's log
 		"a:1:90@3 a:2:10@2":             "a:2:10@2",
 		"a:1:90@1 b<a:1:8@2 c<b:1:5@3":  "c<b:1:5@3",
 		"a:1:90@1 b<a:1:8@2 b:1:9@3":    "b:1:9@3",
@@ -87,8 +89,8 @@ func TestOnlyOwnEarlierBackupsExpire(t *testing.T) {
 
 func TestNameOfVersion1(t *testing.T) {
 	a, b := strings.Repeat("a", 32), strings.Repeat("b", 32)
-	o := s3.Object{Name: "v1-20270102T030405Z-" + b + "-g2-i70-from-" + a + "-100-ABCDEFGH.snapshot", Size: 100}
-	want := Entry{o, time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC), b, a, 2, 70, true}
+	o := s3.Object{Name: "v1-20270102T030405Z-" + b + "-g2-t3-i70-from-" + a + "-100-ABCDEFGH.snapshot", Size: 100}
+	want := Entry{o, time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC), b, a, 2, 3, 70, true}
 	if got := entries([]s3.Object{o}); !slices.Equal(got, []Entry{want}) {
 		t.Errorf("got %+v", got)
 	}

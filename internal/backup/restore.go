@@ -17,6 +17,9 @@ type Choice struct {
 	bucket *Bucket
 	name   string
 	taken  time.Time
+
+	// Unfinished says that a node began to stop after this backup, and has uploaded no final one.
+	Unfinished bool
 }
 
 // Choose takes the URL of an object whose name ends in ".snapshot", or of a prefix. A prefix stands for the
@@ -38,7 +41,12 @@ func Choose(ctx context.Context, location string) (Choice, error) {
 		if stopping, _ := notices(objects); stopping {
 			return Choice{}, ErrStopping
 		}
-		return b.chooseHead(heads(entries(objects)))
+		newest := heads(entries(objects))
+		c, err := b.chooseHead(newest)
+		c.Unfinished = err == nil && slices.ContainsFunc(objects, func(o s3.Object) bool {
+			return strings.HasPrefix(o.Name, noticePrefix) && o.Uploaded.After(newest[0].Uploaded)
+		})
+		return c, err
 	}
 	objects = slices.DeleteFunc(objects, func(o s3.Object) bool { return o.Name != name })
 	if len(objects) == 0 {
@@ -47,19 +55,21 @@ func Choose(ctx context.Context, location string) (Choice, error) {
 	if named := entries(objects); len(named) > 0 {
 		return b.chooseHead(named)
 	}
-	return Choice{b, name, objects[0].Uploaded}, nil
+	return Choice{bucket: b, name: name, taken: objects[0].Uploaded}, nil
 }
+
+func (b *Bucket) choice(e Entry) Choice { return Choice{bucket: b, name: e.Name, taken: e.Taken} }
 
 func (b *Bucket) chooseHead(heads []Entry) (Choice, error) {
 	switch len(heads) {
 	case 0:
 		return Choice{}, fmt.Errorf("%s has no backup that --backup-to has made: check the prefix, or give the URL of a %s object", b, suffix)
 	case 1:
-		return Choice{b, heads[0].Name, heads[0].Taken}, nil
+		return b.choice(heads[0]), nil
 	}
 	var list strings.Builder
 	for _, e := range heads {
-		fmt.Fprintf(&list, "\n  %v, %d bytes", Choice{b, e.Name, e.Taken}, e.Size)
+		fmt.Fprintf(&list, "\n  %v, %d bytes", b.choice(e), e.Size)
 	}
 	return Choice{}, fmt.Errorf("%s has backups of %d clusters, and none continues the others. Give one of their newest, and later move the other clusters' objects away:%s", b, len(heads), &list)
 }

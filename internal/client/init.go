@@ -44,7 +44,7 @@ func (c Client) Init(ctx context.Context, timeout time.Duration, lost []string, 
 		return false, err
 	}
 	for {
-		// Once a node has answered, no other is tried: the nodes accept only one founder, and backup is read once.
+		// Once a node has answered, no other is tried: the nodes accept only one founder, and only a Renewable can be read again.
 		var outcome error
 		err = c.withSession(ctx, func(s *session) error {
 			if _, err := s.call(ctx, Timeout, "PING"); err != nil {

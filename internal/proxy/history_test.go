@@ -53,7 +53,7 @@ func TestChoiceOfHistory(t *testing.T) {
 		{"a majority decides at once", "PP-", production, 0},
 		{"a recovery beside its cut-off ancestor", "PPC", production, never},
 		{"a restore beside the remains of its source", "ppR", production, never},
-		{"a rehearsal at a reused address", "PPPR", restored, never},
+		{"a rehearsal at a reused address", "PPR", restored, never},
 		{"also if it answers first", "R??? R??? RPPP", production, 2},
 		{"a restore of a recovery", "PPPccR", restored, 0},
 		{"the ancestor answers first", "PP? PPC", production, never},

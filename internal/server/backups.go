@@ -44,7 +44,7 @@ func (s *server) keepBackingUp(ctx context.Context, cfg config.Backup) {
 
 // backUp uploads and confirms one backup, and only then removes old ones.
 func (s *server) backUp(ctx context.Context, keep time.Duration) error {
-	began, st := time.Now(), s.node.Status()
+	began, st, term := time.Now(), s.node.Status(), s.node.LastTerm()
 	if err := s.bucket.Mark(ctx, st.RaftID); err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (s *server) backUp(ctx context.Context, keep time.Duration) error {
 		return err
 	}
 	defer file.Close()
-	name, info, err := s.bucket.Upload(ctx, file, st.Source)
+	name, info, err := s.bucket.Upload(ctx, file, st.Source, term)
 	if err != nil {
 		return err
 	}
@@ -70,15 +70,21 @@ func (s *server) backUp(ctx context.Context, keep time.Duration) error {
 }
 
 // announceStop keeps a restore from choosing its backup while this node may yet upload a newer one. If the node does not
-// stop promptly, it leaves a notice in the bucket, until withdraw is called or the deadline passes.
-func (s *server) announceStop(deadline time.Time) (withdraw func()) {
+// stop promptly, it leaves a notice in the bucket, which end withdraws unless the stop has failed.
+func (s *server) announceStop(deadline time.Time) (end func(error)) {
 	notice := s.bucket.StopNotice(s.node.Status().RaftID, deadline.Add(leastFinalTime))
 	ctx, cancel := context.WithCancel(context.Background())
 	posted := make(chan bool)
-	go func() { posted <- osutil.Sleep(ctx, time.Second) && notice.Post(ctx) == nil }()
-	return func() {
+	go func() {
+		done := false
+		for !done && osutil.Sleep(ctx, time.Second) {
+			done = notice.Post(ctx) == nil
+		}
+		posted <- done
+	}()
+	return func(failure error) {
 		cancel()
-		if <-posted {
+		if <-posted && failure == nil {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()
 			notice.Withdraw(ctx) // otherwise it expires
@@ -89,7 +95,7 @@ func (s *server) announceStop(deadline time.Time) (withdraw func()) {
 // closeWithBackup closes a node that answers no more calls, and uploads all that its log has.
 //
 // A majority has each call before the answer. So if most voters do this, the backup with the
-// highest index has all acknowledged calls, in whatever order the nodes stop.
+// highest term and index has all acknowledged calls, in whatever order the nodes stop.
 func (s *server) closeWithBackup(deadline time.Time) error {
 	source := s.node.Status().Source
 	closed := s.node.Close()
@@ -101,7 +107,7 @@ func (s *server) closeWithBackup(deadline time.Time) error {
 	ctx, cancel := context.WithTimeout(context.Background(), max(time.Until(deadline), leastFinalTime))
 	defer cancel()
 	for ; ctx.Err() == nil; osutil.Sleep(ctx, time.Second) {
-		name, info, err := s.bucket.Upload(ctx, file, source)
+		name, info, err := s.bucket.Upload(ctx, file, source, s.node.LastTerm())
 		if err == nil {
 			logging.Always(s.log, "uploaded a final backup", "url", s.bucket.String()+name, "records", info.Records)
 			return closed

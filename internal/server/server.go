@@ -262,10 +262,11 @@ func (s *server) accept(ln net.Listener, mode resp.Mode) {
 
 // stop hands over its vote and leadership, answers for the rest of the grace, drains clients,
 // and closes the rooms.
-func (s *server) stop() error {
+func (s *server) stop() (failure error) {
 	deadline := time.Now().Add(s.stopTimeout)
 	if s.bucket != nil && s.node.Status().Term > 0 {
-		defer s.announceStop(deadline)()
+		end := s.announceStop(deadline)
+		defer func() { end(failure) }()
 	}
 	handedOver := s.node.TryRetire()
 	finalBackup := !handedOver && s.bucket != nil

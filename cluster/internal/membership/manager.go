@@ -124,7 +124,7 @@ func (ms *Manager) Describe(s *peerview.Status) {
 	ms.describeStranded(s)
 	s.Overdue = ms.overdue.Load()
 	s.SawCluster = s.Empty && ms.sawCluster()
-	if s.Empty && ms.invitable() {
+	if s.Empty && ms.Cfg.Discover != nil && ms.invitable() {
 		s.Seeks = ms.peers.Discovered()
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -124,10 +123,7 @@ func (ms *Manager) describeStranded(s *peerview.Status) {
 	if r == nil || stranded < RecoverAfter {
 		return
 	}
-	stats := r.Stats() // nothing else gives the terms without reading the disk
-	inLog, _ := strconv.ParseUint(stats["last_log_term"], 10, 64)
-	inSnapshot, _ := strconv.ParseUint(stats["last_snapshot_term"], 10, 64)
-	s.LastTerm, s.LastIndex = max(inLog, inSnapshot), r.LastIndex()
+	s.LastTerm, s.LastIndex = ms.replica.LastTerm(), r.LastIndex()
 	if st := ms.replica.FSM.State(); st.Last > 0 {
 		s.Changed = ms.replica.FSM.Time() + st.Offset
 	}

@@ -37,7 +37,7 @@ func (ms *Manager) Retire() (handedOver bool) {
 		if settled {
 			lastSettled = time.Now()
 		}
-		mayHandOver := someStay && time.Since(lastSettled) < ShrinkTime // otherwise the quorum is lost
+		mayHandOver := someStay && time.Since(lastSettled) < min(ShrinkTime, ms.Cfg.StopTimeout/2) // otherwise the quorum is lost
 		left := time.Until(deadline)
 		if ms.Cfg.FinalBackup && left < ms.Cfg.StopTimeout/3 && !mayHandOver {
 			ms.Log.Warn("no node can take over; stopping for a final backup", "time_left", left.Round(time.Second))

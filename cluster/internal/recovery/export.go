@@ -14,7 +14,8 @@ import (
 // Export returns a backup of a node that has just been closed, with all that its log holds. The file
 // disappears when it is closed, and the node's own files stay as they are.
 //
-// It continues the node's state, because there may be no room for a second table.
+// It continues the node's state, because there may be no room for a second table. If the result
+// differs from that state, as after Close has interrupted a snapshot, it reads the directory anew.
 func Export(dataDir, raftID, store string, state *fsm.FSM) (*os.File, error) {
 	lock, err := lockStopped(dataDir)
 	if err != nil {
@@ -22,18 +23,31 @@ func Export(dataDir, raftID, store string, state *fsm.FSM) (*os.File, error) {
 	}
 	defer lock.Close()
 	s := &survivor{dir: dataDir, store: store, state: state, Survey: Survey{RaftID: raftID}}
-	if err := s.catchUp(); err != nil {
+	if s.catchUp() == nil {
+		if file, err := s.export(); err == nil {
+			return file, nil
+		}
+	}
+	s, err = readSurvivor(dataDir)
+	if err != nil {
 		return nil, err
 	}
-	next, err := makeNext(dataDir)
+	return s.export()
+}
+
+func (s *survivor) export() (*os.File, error) {
+	next, err := makeNext(s.dir)
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(next)
-	if err := snapshot.CopyFile(dataDir, next); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := snapshot.CopyFile(s.dir, next); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if err := s.writeSnapshot(next, only(raftID, ""), logstore.FirstWatermark(raftID, s.LastIndex(), s.term)); err != nil {
+	if err := s.writeSnapshot(next, only(s.RaftID, ""), logstore.FirstWatermark(s.RaftID, s.LastIndex(), s.term)); err != nil {
+		return nil, err
+	}
+	if err := s.compare(next); err != nil {
 		return nil, err
 	}
 	copied, err := snapshot.OpenStore(next, snapshot.Options{})
@@ -63,6 +77,7 @@ func (s *survivor) catchUp() error {
 	}
 	s.SnapshotIndex = max(stored.Index, s.state.Applied())
 	err = s.readLog(stored)
+	s.Records = s.state.Count()
 	s.LastTerm = max(s.LastTerm, s.term, stored.Term)
 	return err
 }

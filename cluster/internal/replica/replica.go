@@ -5,6 +5,7 @@ package replica
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -232,4 +233,15 @@ func (rp *Replica) SendEarly(logs []*raft.Log) {
 	if len(logs) == 1 && logs[0].Type == raft.LogCommand && rp.Leads() {
 		rp.Transport.Early.Start(*logs[0], rp.raft.Load().CommitIndex(), rp.Configuration().Servers)
 	}
+}
+
+// LastTerm returns the term of the last entry, or 0 before Raft has started.
+func (rp *Replica) LastTerm() uint64 {
+	if rp.Raft() == nil {
+		return 0
+	}
+	stats := rp.Raft().Stats()
+	inLog, _ := strconv.ParseUint(stats["last_log_term"], 10, 64)
+	inSnapshot, _ := strconv.ParseUint(stats["last_snapshot_term"], 10, 64)
+	return max(inLog, inSnapshot)
 }

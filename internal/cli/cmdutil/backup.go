@@ -59,6 +59,9 @@ func (d *download) open(ctx context.Context) (err error) {
 		return err
 	}
 	fmt.Fprintln(d.cmd.ErrOrStderr(), "using", d.choice)
+	if d.choice.Unfinished {
+		Warn(d.cmd, "a node has stopped later without a final backup, so its last calls are missing")
+	}
 	d.body, err = d.choice.Open(ctx)
 	return err
 }
