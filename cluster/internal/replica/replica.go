@@ -240,7 +240,7 @@ func (rp *Replica) LastTerm() uint64 {
 	if rp.Raft() == nil {
 		return 0
 	}
-	stats := rp.Raft().Stats()
+	stats := rp.Raft().Stats() // nothing else gives the terms without reading the disk
 	inLog, _ := strconv.ParseUint(stats["last_log_term"], 10, 64)
 	inSnapshot, _ := strconv.ParseUint(stats["last_snapshot_term"], 10, 64)
 	return max(inLog, inSnapshot)
