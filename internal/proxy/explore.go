@@ -15,6 +15,8 @@ const (
 	// redialEvery is how often one of the addresses is dialled although its node is up. The old connections
 	// would go on working after a certificate has expired, or after a load balancer has got other nodes.
 	redialEvery = 30 * time.Second
+	// A large fleet stretches that, on average, to redialPerProxy for each proxy, up to slowestRedial.
+	redialPerProxy, slowestRedial = 100 * time.Millisecond, 5 * time.Minute
 	// searchAfter is the number of sweeps without a leader after which an address is dialled again, in case it is
 	// a load balancer with further nodes. For a busy proxy, that is a second.
 	searchAfter = 10
@@ -129,6 +131,10 @@ func (ns *nodes) planRedial() {
 	if time.Since(ns.redialed) < ns.redialEvery {
 		return
 	}
+	ns.redialed = time.Now()
+	if stretched := min(ns.timesProxies(redialPerProxy), slowestRedial); rand.N(stretched+1) > redialEvery {
+		return // by chance, so that the proxies stay spread
+	}
 	var oldest *address
 	for _, a := range ns.addresses {
 		if oldest == nil || a.dial.ended.Before(oldest.dial.ended) {
@@ -137,7 +143,6 @@ func (ns *nodes) planRedial() {
 	}
 	if oldest != nil {
 		oldest.dial.redial = true
-		ns.redialed = time.Now()
 	}
 }
 
@@ -184,11 +189,16 @@ func (ns *nodes) dialIsDue(a *address) bool {
 // spread returns the wait before a dial that is unlikely to help. It grows with the number of proxies, because a node that
 // starts or hangs gives no sign of overload while their handshakes queue up. It needs ns.mu.
 func (ns *nodes) spread(a *address) time.Duration {
+	return time.Duration(a.dial.turn * float64(min(ns.timesProxies(spreadPerProxy), longestSpread)))
+}
+
+// timesProxies multiplies d by the number of the cluster's proxies, which is 0 if no node tells it. It needs ns.mu.
+func (ns *nodes) timesProxies(d time.Duration) time.Duration {
 	proxies := 0
 	for _, n := range ns.byKey {
 		proxies = max(proxies, n.status.Proxies)
 	}
-	return time.Duration(a.dial.turn * float64(min(time.Duration(proxies)*spreadPerProxy, longestSpread)))
+	return time.Duration(proxies) * d
 }
 
 // leftToSurvivor reports whether a dead address can wait, because the quorum is lost, and a member is up that

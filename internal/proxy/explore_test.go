@@ -67,6 +67,24 @@ func TestAddressesAreRedialledInTurn(t *testing.T) {
 	})
 }
 
+func TestLargeFleetRedialsLessOften(t *testing.T) {
+	for proxies, want := range map[int]int{300: 10000, 1500: 2000, 100000: 1000} {
+		ns, a, dials := idleNodes(), new(address), 0
+		ns.addresses["a"] = a
+		ns.byKey["n"] = &node{status: link.Status{Gauges: link.Gauges{Proxies: proxies}}}
+		for range 10000 {
+			ns.redialed, a.dial = time.Time{}, dialRecord{}
+			ns.planRedial()
+			if a.dial.redial {
+				dials++
+			}
+		}
+		if dials < want-300 || dials > want+300 {
+			t.Errorf("with %d proxies, %d of 10,000 redials are made, want about %d", proxies, dials, want)
+		}
+	}
+}
+
 func TestSurvivorGetsNoHandshakesThatSearchForALeader(t *testing.T) {
 	ns := idleNodes()
 	ns.sweeps = searchAfter
