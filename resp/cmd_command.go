@@ -386,3 +386,11 @@ func helpOf(cmd *command) *command {
 		},
 	}
 }
+
+// CommandNames returns the names of all commands, in lower case and without subcommands.
+func CommandNames() (names []string) {
+	for _, cmd := range newTable(false).list {
+		names = append(names, cmd.name)
+	}
+	return names
+}

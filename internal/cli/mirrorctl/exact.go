@@ -1,6 +1,7 @@
 package mirrorctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -10,9 +11,14 @@ import (
 	"time"
 
 	"limitd/internal/cli/redisimport"
+	"limitd/internal/proxy/mirror/board"
 )
 
-const maxCopy = time.Second
+const (
+	maxCopy = time.Second
+	// maxScan is the longest scan of Redis that is repeated in the pause.
+	maxScan = 200 * time.Millisecond
+)
 
 // copyGCPercent trades memory for a shorter pause. The copy allocates for each command.
 // The setting is process-wide, which is safe because only the command line runs a switch.
@@ -21,24 +27,31 @@ const copyGCPercent = 400
 // exact is the copy of the keys that match --exact.
 type exact struct {
 	redisimport.Options
+	board     board.Board
 	databases []int
+
+	// The last scan of Redis. If it is too slow for the pause, the copy takes its keys and those that limitd has.
+	keys       map[int]map[string]bool // by database
+	scanned    time.Time               // when it began
+	proxies    []board.Proxy           // their reports before it
+	reusesScan bool
 }
 
 // newExact covers the databases that the clients have used, and those in which both stores have keys. A quiet
 // one may not have had a call since the proxies started.
-func (s *Stores) newExact(ctx context.Context, v *survey, o Options) exact {
-	e := exact{redisimport.Options{Source: s.source, Target: s.limitd, Match: o.Exact, Cell: o.Cell, Replace: true}, nil}
+func (s *Stores) newExact(ctx context.Context, v *survey, o Options) *exact {
+	e := &exact{board: s.board, keys: map[int]map[string]bool{}}
+	e.Options = redisimport.Options{Source: s.source, Target: s.limitd, Match: o.Exact, Cell: o.Cell, Replace: true, Protect: !v.trustsRedis()}
 	if len(o.Exact) == 0 {
 		return e
 	}
-	inLimitd, _ := s.call(ctx, "INFO", "keyspace")
+	all, _ := s.databases(ctx, v) // the report has the error
 	inRedis := s.board.Redis.Info(ctx, "keyspace").Val()
-	for db := range 16 {
-		line := fmt.Sprintf("\ndb%d:", db)
-		inBoth := strings.Contains(inRedis, line) && strings.Contains(fmt.Sprint(inLimitd), line)
-		if inBoth || slices.Contains(v.databases(), db) {
-			e.databases = append(e.databases, db)
-		}
+	e.databases = slices.DeleteFunc(all, func(db int) bool {
+		return !slices.Contains(v.databases(), db) && !strings.Contains(inRedis, fmt.Sprintf("\ndb%d:", db))
+	})
+	if len(v.databases()) == 0 && !slices.Contains(e.databases, 0) {
+		e.databases = slices.Insert(e.databases, 0, 0)
 	}
 	return e
 }
@@ -49,6 +62,9 @@ func (e exact) run(ctx context.Context) (redisimport.Report, error) {
 	sum := redisimport.Report{Unmatched: slices.Clone(e.Match), Missed: map[string]int{}}
 	for _, db := range e.databases {
 		e.Source.DB, e.DB = db, db
+		if e.reusesScan {
+			e.Known = e.keys[db]
+		}
 		r, err := redisimport.Run(ctx, e.Options)
 		if err != nil {
 			return sum, err
@@ -56,6 +72,11 @@ func (e exact) run(ctx context.Context) (redisimport.Report, error) {
 		if r.Skipped > 0 {
 			return sum, fmt.Errorf("--exact cannot copy the key %.200q: %s", r.Reasons[0].Keys[0], r.Reasons[0].Reason)
 		}
+		if r.Kept > 0 {
+			return sum, fmt.Errorf("--exact would delete %d keys that Redis may have evicted or lost; import with --replace and switch without --exact, or %s", r.Kept, redisimport.Accept)
+		}
+		e.keys[db] = r.Found
+		sum.Scanning += r.Scanning
 		sum.Matched += r.Matched
 		sum.Copied += r.Copied + r.Replaced
 		sum.Deleted += r.Deleted
@@ -87,26 +108,87 @@ func (e exact) check(ctx context.Context, report *Report) error {
 }
 
 // rehearse copies the keys without deleting any, and then times how long it takes to compare them again.
-func (e exact) rehearse(ctx context.Context, fence []any) error {
+func (e *exact) rehearse(ctx context.Context, fence []any) (err error) {
 	e.KeysOnly, e.Fence = true, fence
-	if _, err := e.run(ctx); err != nil {
+	e.scanned = time.Now()
+	e.proxies, err = e.board.Proxies(ctx)
+	if err != nil {
 		return err
 	}
-	e.DryRun, e.Prune = true, true
-	e.ReadAhead = true // as in the copy that this times
-	began := time.Now()
 	r, err := e.run(ctx)
-	if took := time.Since(began); err == nil && took > maxCopy {
-		return fmt.Errorf("scanning both stores and comparing the keys of --exact (%d) takes %v, and the pause allows %v. "+
-			"Choose fewer keys, or run this nearer to the stores. If Redis has many other keys, repeat the import and leave --exact out",
+	if err != nil {
+		return err
+	}
+	e.reusesScan = r.Scanning > maxScan
+	e.Prune, e.ReadAhead = true, true
+	timed := *e
+	timed.DryRun = true
+	began := time.Now()
+	r, err = timed.run(ctx)
+	if err != nil {
+		return err
+	}
+	if took := time.Since(began); took > maxCopy {
+		return fmt.Errorf("scanning limitd and comparing the keys of --exact (%d) takes %v, and the pause allows %v. "+
+			"Choose fewer keys, run this nearer to the stores, or repeat the import and leave --exact out",
 			r.Matched, took.Round(time.Millisecond), maxCopy)
 	}
-	return err
+	return e.record(ctx)
 }
 
-// copy makes the keys what they are in Redis.
-func (e exact) copy(ctx context.Context, fence []any) (redisimport.Report, error) {
-	e.KeysOnly, e.Prune, e.Fence = true, true, fence
-	e.ReadAhead = true
+// record notes the patterns as imported, so that later reports compare their keys.
+func (e *exact) record(ctx context.Context) error {
+	for db, keys := range e.keys {
+		if len(keys) == 0 {
+			continue
+		}
+		pair := redisimport.NewPair(e.Options, db)
+		defer pair.Close()
+		if err := pair.Record(ctx, e.Match); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copy makes the keys what they are in Redis. It follows the rehearsal, and the proxies have confirmed the pause.
+func (e exact) copy(ctx context.Context, pause int64, fence []any) (redisimport.Report, error) {
+	if e.reusesScan {
+		now, err := e.board.Reports(ctx, time.Since(e.scanned)+board.Gone)
+		if err := cmp.Or(err, checkNothingLost(e.proxies, now, pause)); err != nil {
+			return redisimport.Report{}, err
+		}
+	}
+	e.Fence = fence
 	return e.run(ctx)
+}
+
+// checkNothingLost returns an error unless limitd has got every call between two sets of reports. Otherwise a new
+// key could be missing both there and in the scan of Redis.
+func checkNothingLost(before, now []board.Proxy, pause int64) error {
+	lost, paused := map[string]int64{}, map[string]bool{}
+	for _, p := range now {
+		lost[p.Name] = lostCalls(p)
+		paused[p.Name] = p.Paused == pause
+	}
+	for _, p := range before {
+		lost[p.Name] -= lostCalls(p)
+	}
+	for name, n := range lost {
+		if !paused[name] {
+			return fmt.Errorf("the proxy %s has gone since Redis was scanned, so --exact could miss a new key", name)
+		}
+		if n > 0 {
+			return fmt.Errorf("%d calls of the proxy %s were dropped or have failed since Redis was scanned, so --exact could miss a new key", n, name)
+		}
+	}
+	return nil
+}
+
+func lostCalls(p board.Proxy) int64 {
+	n := p.Lost
+	for _, row := range p.Rows {
+		n += row.Total.Drops + row.Total.Errors
+	}
+	return n
 }

@@ -68,7 +68,7 @@ func (s *Stores) survey(ctx context.Context) (v survey, err error) {
 		return v, s.redisError(err)
 	}
 	for _, p := range v.proxies {
-		v.Switch = switches.Later(v.Switch, p.Switch)
+		v.learn(p.Switch)
 		v.ID = switches.ID(p.Redis) // the operator may reach Redis under another name
 	}
 	return v, nil
@@ -77,7 +77,7 @@ func (s *Stores) survey(ctx context.Context) (v survey, err error) {
 // checkedSurvey is survey for a Redis that must be suitable.
 func (s *Stores) checkedSurvey(ctx context.Context) (survey, error) {
 	if err := s.board.Check(ctx); err != nil {
-		return survey{}, s.redisError(err)
+		return survey{}, s.redisError(cmp.Or(s.source.CheckScheme(ctx, err), err))
 	}
 	return s.survey(ctx)
 }
@@ -89,26 +89,23 @@ func (s *Stores) addLimitd(ctx context.Context, v *survey) error {
 		return err
 	}
 	all, err := switches.Decode(fmt.Append(nil, reply))
-	v.Switch = switches.Later(v.Switch, all[v.ID].Switch)
+	v.learn(all[v.ID].Switch)
 	v.Pause = max(v.Pause, all[v.ID].Next)
 	return err
 }
 
-func (v *survey) isFinished() bool { return v.Limitd && len(v.proxies) == 0 }
-
-// againstGoingBack returns what an operator should know before Redis answers again.
-func (v *survey) againstGoingBack() (reasons []string) {
-	if !v.Limitd || v.isFinished() {
-		return nil
+// learn adopts a position if it is later than Redis's.
+func (v *survey) learn(other switches.Switch) {
+	if later := switches.Later(v.Switch, other); later != v.Switch {
+		v.Switch = later
+		v.Trusted = false
 	}
-	if v.Incomplete {
-		reasons = append(reasons, "Redis has missed calls or lost keys since the switch, so only limitd has those counts; an import or --exact would overwrite them")
-	}
-	if len(v.proxies) < v.Proxies {
-		reasons = append(reasons, fmt.Sprintf("%d proxies mirrored at the switch, and %d do now; any that run without --mirror stay with limitd", v.Proxies, len(v.proxies)))
-	}
-	return reasons
 }
+
+// trustsRedis reports whether Redis is right wherever the stores differ. Once limitd has answered, either can be.
+func (v *survey) trustsRedis() bool { return v.Number == 0 || v.Trusted }
+
+func (v *survey) isFinished() bool { return v.Limitd && len(v.proxies) == 0 }
 
 func (v *survey) nextNumber() int64 { return max(v.Number+1, v.Pause+1, v.Now.UnixMilli()) }
 
@@ -120,40 +117,34 @@ func (v *survey) databases() (all []int) {
 	for _, p := range v.proxies {
 		all = append(all, p.Databases...)
 	}
-	if len(all) == 0 {
-		return []int{0}
-	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
 var errLimitdAnswers = errors.New("the mirror of this Redis has been switched to limitd, so a copy would overwrite newer counts; see limitd mirror status")
 
-var errIncomplete = errors.New("while limitd answered, Redis missed calls or lost keys, so a copy could overwrite better counts. " +
-	"Switch without an import or --exact, or first accept the counts of Redis with limitd mirror switch URL redis --force")
-
 func lacksSwitch(err error) bool {
 	return redis.HasErrorPrefix(err, "unknown command") || redis.HasErrorPrefix(err, "this feature is not available")
 }
 
-// ImportFence returns redisimport.Options.Fence for an import, or an error if limitd answers in place of
-// that Redis. The fence is nil if the cluster is too old to have a switch.
-func ImportFence(ctx context.Context, source redisimport.Source, limitd client.Client) ([]any, error) {
-	s := Open(source, limitd)
+// GuardImport sets the Fence and Protect of an import, or returns an error if limitd answers in place of its
+// source. It sets neither if the cluster is too old to have a switch.
+func GuardImport(ctx context.Context, o *redisimport.Options) error {
+	s := Open(o.Source, o.Target)
 	defer s.Close()
 	v, _ := s.survey(ctx) // the source may be a cluster, or its user may read only the application's keys
 	err := s.addLimitd(ctx, &v)
 	switch {
 	case lacksSwitch(err):
-		return nil, nil
+		return nil
 	case err != nil:
-		return nil, err
+		return err
 	case v.Limitd:
-		return nil, errLimitdAnswers
-	case v.Incomplete:
-		return nil, errIncomplete
+		return errLimitdAnswers
 	}
-	return v.fence(v.Number, request.FenceRedis), nil
+	o.Fence = v.fence(v.Number, request.FenceRedis)
+	o.Protect = !v.trustsRedis()
+	return nil
 }
 
 // ReloadScripts asks the proxies to have their clients send the unknown scripts again, and returns the

@@ -19,10 +19,13 @@ type Report struct {
 	Answering  switches.Store       `json:"answering"`
 	Proxies    []board.Proxy        `json:"proxies"`
 	Rows       map[string]board.Row `json:"commands"` // summed over the proxies
+	Data       []Comparison         `json:"data"`
+	Misses     []board.Miss         `json:"misses"`
 	Objections []Objection          `json:"objections"`
 	Notes      []string             `json:"notes"`
 
-	survey survey
+	survey  survey
+	samples map[int][]*redisimport.Sample // by database
 }
 
 // Objection is something that speaks against a switch.
@@ -40,23 +43,23 @@ const (
 	Blocks     Weight = "blocks"
 )
 
-const (
-	noProxies = "no proxy mirrors this Redis; start them with limitd proxy --mirror"
-	noImport  = "No import from this address is recorded. Without one, limitd lacks the counts and lockouts from before the mirror."
-)
+const noProxies = "no proxy mirrors this Redis; start them with limitd proxy --mirror"
 
 func (r *Report) object(weight Weight, format string, args ...any) {
 	r.Objections = append(r.Objections, Objection{weight, fmt.Sprintf(format, args...)})
 }
 
 // Status returns the report. It needs Redis, but not limitd.
-func (s *Stores) Status(ctx context.Context) (*Report, error) {
+func (s *Stores) Status(ctx context.Context) (*Report, error) { return s.status(ctx, nil) }
+
+// status leaves out the keys that match exact.
+func (s *Stores) status(ctx context.Context, exact []string) (*Report, error) {
 	v, err := s.checkedSurvey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	r := &Report{Proxies: v.proxies, Rows: map[string]board.Row{}, Objections: []Objection{}, Notes: []string{}, survey: v}
-	r.sumRows()
+	r := newReport(v)
+	s.limitd, _ = s.limitd.Settle(ctx) // checkLimitd reports the error
 	err = s.checkLimitd(ctx, r)
 	if lacksSwitch(err) {
 		r.object(Blocks, "limitd cannot keep the switch until all its nodes run 0.7.0 or later, without --feature-level")
@@ -67,17 +70,60 @@ func (s *Stores) Status(ctx context.Context) (*Report, error) {
 	if r.survey.isFinished() {
 		return r, nil
 	}
-	for _, reason := range r.survey.againstGoingBack() {
-		r.object(Warning, "%s", reason)
-	}
-	if err == nil && r.Answering == switches.Redis && !s.hasImported(ctx, &v) {
-		r.Notes = append(r.Notes, noImport)
-	}
 	r.checkProxies()
+	r.checkFleet()
 	r.checkRows()
 	r.checkRefused()
-	s.findBypass(ctx, r)
+	s.checkData(ctx, r, exact, err == nil && len(r.Proxies) > 0)
 	return r, nil
+}
+
+// newReport sums what the proxies have reported.
+func newReport(v survey) *Report {
+	r := &Report{
+		Proxies: slices.Clone(v.proxies), Rows: map[string]board.Row{}, Data: []Comparison{}, Misses: []board.Miss{},
+		Objections: []Objection{}, Notes: []string{}, survey: v, samples: map[int][]*redisimport.Sample{},
+	}
+	r.sumRows()
+	r.sumMisses()
+	return r
+}
+
+// checkData compares the data if that is possible. Otherwise, only the proxies can tell that Redis lacks counts.
+func (s *Stores) checkData(ctx context.Context, r *Report, exact []string, possible bool) {
+	if possible {
+		err := s.compare(ctx, r, exact)
+		if err == nil {
+			return
+		}
+		r.object(NeedsForce, "the keys of the stores could not be compared: %v", err)
+	}
+	if r.survey.Incomplete {
+		r.object(Warning, "Redis has missed calls or lost keys while limitd answered; limitd mirror status compares the counts when it reaches both stores")
+	}
+}
+
+func (r *Report) checkFleet() {
+	if v := &r.survey; v.Limitd && len(v.proxies) < v.Proxies {
+		r.object(Warning, "%d proxies mirrored at the switch, and %d report now; any that run without --mirror stay with limitd", v.Proxies, len(v.proxies))
+	}
+}
+
+func (r *Report) throttles() bool { return r.Rows["CL.THROTTLE"].Total.Calls > 0 }
+
+// sumMisses moves the proxies' misses into the report's, without their keys.
+func (r *Report) sumMisses() {
+	for i, p := range r.Proxies {
+		for _, miss := range p.Misses {
+			if at := slices.IndexFunc(r.Misses, func(m board.Miss) bool { return m.DB == miss.DB && m.Prefix == miss.Prefix }); at >= 0 {
+				r.Misses[at].Count += miss.Count
+			} else {
+				miss.Key = nil
+				r.Misses = append(r.Misses, miss)
+			}
+		}
+		r.Proxies[i].Misses = nil
+	}
 }
 
 // sumRows moves the proxies' rows into the report's.
@@ -92,6 +138,9 @@ func (r *Report) sumRows() {
 				sum.Lasting = row.Lasting
 			}
 			sum.Error = cmp.Or(sum.Error, row.Error)
+			if row.Recent.Refusals > 0 {
+				sum.Refusal = row.Refusal
+			}
 			r.Rows[name] = sum
 		}
 		r.Proxies[i].Rows = nil
@@ -136,14 +185,6 @@ func (s *Stores) clusterID(ctx context.Context) (string, error) {
 		}
 	}
 	return "", err
-}
-
-func (s *Stores) hasImported(ctx context.Context, v *survey) bool {
-	return slices.ContainsFunc(v.databases(), func(db int) bool {
-		source := s.source
-		source.DB = db
-		return redisimport.IsRecorded(ctx, source, s.limitd)
-	})
 }
 
 func (s *Stores) hasScript(ctx context.Context, store switches.Store, sha string) bool {
@@ -191,6 +232,9 @@ func (r *Report) checkRows() {
 		}
 		if row.Recent.Drops > 0 {
 			r.object(NeedsForce, "%s: %d calls of the last minute did not reach the second store", name, row.Recent.Drops)
+		}
+		if row.Recent.Refusals > 0 {
+			r.object(Warning, "%s: clients got %d refusals in the last minute from %s", name, row.Recent.Refusals, row.Refusal)
 		}
 		if averagesDiffer(row.Recent) {
 			r.object(Warning, "%s: the averages differ, so one store lacks counts, or a client bypasses the proxies", name)

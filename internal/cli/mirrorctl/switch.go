@@ -17,6 +17,7 @@ import (
 const (
 	confirmWithin = time.Second
 	followWithin  = 2 * time.Second
+	compareWithin = 20 * time.Second // after the way back
 )
 
 // Options are those of a switch to limitd.
@@ -35,6 +36,7 @@ type Result struct {
 	Exact     int            `json:"exact"`     // keys that match --exact
 	Corrected int            `json:"corrected"` // keys that were written during the pause
 	Deleted   int            `json:"deleted"`
+	Repaired  int            `json:"repaired"`  // keys that lacked a TTL only in limitd
 	Databases []int          `json:"databases"` // that --exact has covered
 	Warnings  []string       `json:"warnings"`
 }
@@ -46,8 +48,7 @@ func (r *Result) warn(format string, args ...any) {
 // ToLimitd makes limitd answer. The one step that decides is limitd's own write of the switch. Before it, the
 // pause expires by itself, and after it, the proxies learn the result from their probes.
 func (s *Stores) ToLimitd(ctx context.Context, o Options) (*Result, error) {
-	s.limitd, _ = s.limitd.Settle(ctx) // Status reports the error
-	report, err := s.Status(ctx)
+	report, err := s.status(ctx, o.Exact)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func (s *Stores) ToLimitd(ctx context.Context, o Options) (*Result, error) {
 	}
 	began := time.Now()
 	if err := s.pauseAndCopy(ctx, v, number, keys, r); err != nil {
-		stay := board.Position{ID: v.ID, Switch: switches.Switch{Number: number}, Incomplete: v.Incomplete}
+		stay := board.Position{ID: v.ID, Switch: switches.Switch{Number: number}, Incomplete: v.Incomplete, Trusted: v.trustsRedis()}
 		if s.setInLimitd(ctx, stay) == nil { // no late copy can arrive now, so the pause may end early
 			_ = s.board.Set(ctx, stay)
 		}
@@ -88,18 +89,12 @@ func (s *Stores) setInLimitd(ctx context.Context, p board.Position) error {
 	return err
 }
 
-// prepare weighs the objections, and rehearses the copy.
-func (s *Stores) prepare(ctx context.Context, report *Report, keys exact, force bool, r *Result) error {
-	if report.survey.Incomplete && len(keys.Match) > 0 {
-		return errIncomplete
-	}
+// prepare weighs the objections, repairs TTLs, and rehearses the copy.
+func (s *Stores) prepare(ctx context.Context, report *Report, keys *exact, force bool, r *Result) error {
 	if !slices.ContainsFunc(report.Objections, func(each Objection) bool { return each.Weight == Blocks }) {
 		if err := keys.check(ctx, report); err != nil {
 			return err
 		}
-	}
-	if slices.Contains(report.Notes, noImport) && len(keys.Match) == 0 {
-		r.warn(noImport)
 	}
 	var reasons []string
 	for _, each := range report.Objections {
@@ -112,23 +107,29 @@ func (s *Stores) prepare(ctx context.Context, report *Report, keys exact, force 
 	if len(reasons) > 0 {
 		return errors.New(strings.Join(reasons, "; "))
 	}
-	if _, throttles := report.Rows["CL.THROTTLE"]; throttles && len(keys.Match) > 0 && !keys.Cell {
+	if report.throttles() && len(keys.Match) > 0 && !keys.Cell {
 		return errors.New("the clients use CL.THROTTLE, so --exact needs --redis-cell")
 	}
 	v := &report.survey
 	if err := s.setInLimitd(ctx, v.Position); err != nil { // limitd may have been dead during the way back
 		return err
 	}
-	return keys.rehearse(ctx, v.fence(v.Number, request.FenceRedis))
+	fence := v.fence(v.Number, request.FenceRedis)
+	repaired, err := s.repairTTLs(ctx, report, fence)
+	if err != nil {
+		return err
+	}
+	r.Repaired = repaired
+	return keys.rehearse(ctx, fence)
 }
 
-func (s *Stores) pauseAndCopy(ctx context.Context, v *survey, number int64, keys exact, r *Result) error {
+func (s *Stores) pauseAndCopy(ctx context.Context, v *survey, number int64, keys *exact, r *Result) error {
 	ctx, cancel := context.WithTimeout(ctx, switches.Accepting)
 	defer cancel()
 	if err := s.pause(ctx, number); err != nil {
 		return err
 	}
-	copied, err := keys.copy(ctx, v.fence(number, request.FencePaused))
+	copied, err := keys.copy(ctx, number, v.fence(number, request.FencePaused))
 	r.Exact = copied.Matched
 	r.Corrected = copied.Copied
 	r.Deleted = copied.Deleted
@@ -191,7 +192,8 @@ func (s *Stores) ToRedis(ctx context.Context, force bool) (*Result, error) {
 	r := &Result{Answering: switches.Redis, Changed: v.Limitd, Proxies: len(v.proxies), Warnings: []string{}}
 	next := board.Position{ID: v.ID, Switch: switches.Switch{Number: v.nextNumber()}}
 	next.Incomplete = v.Incomplete && (v.Limitd || !force)
-	r.Warnings = append(r.Warnings, v.againstGoingBack()...)
+	// An emptied Redis knows no switch. Only a running proxy shows that there has been none.
+	next.Trusted = !v.Limitd && (force || (v.trustsRedis() && len(v.proxies) > 0))
 	if v.Limitd && len(v.proxies) > 0 {
 		began := time.Now()
 		if err := s.pause(ctx, next.Number); err != nil {
@@ -204,8 +206,30 @@ func (s *Stores) ToRedis(ctx context.Context, force bool) (*Result, error) {
 		return nil, s.redisError(err)
 	}
 	s.awaitFollowers(ctx, next.Number, r)
-	if err := s.setInLimitd(ctx, next); err != nil {
+	err = s.setInLimitd(ctx, next)
+	if err != nil {
 		r.warn("only Redis has recorded the switch, which is enough while it keeps its keys; run this again when limitd is back: %v", err)
 	}
+	if next.Trusted && !v.trustsRedis() {
+		r.warn("the counts of Redis are accepted, so an import or --exact now overwrites and deletes those of limitd")
+	}
+	if v.Limitd && !v.isFinished() {
+		s.warnOfLosses(ctx, v, err == nil, r)
+	}
 	return r, nil
+}
+
+// warnOfLosses says what the way back has lost. It comes after the switch, which must not wait for a scan.
+func (s *Stores) warnOfLosses(ctx context.Context, before survey, limitdIsUp bool, r *Result) {
+	ctx, cancel := context.WithTimeout(ctx, compareWithin)
+	defer cancel()
+	report := newReport(before)
+	report.checkFleet()
+	if limitdIsUp {
+		s.limitd, _ = s.limitd.Settle(ctx) // the comparison reports the error
+	}
+	s.checkData(ctx, report, nil, limitdIsUp)
+	for _, each := range report.Objections {
+		r.warn("%s", each.Text)
+	}
 }

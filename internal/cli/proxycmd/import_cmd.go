@@ -66,8 +66,8 @@ each library, docs/migrate-reference.md.`,
 			if err != nil {
 				return err
 			}
-			o.Fence, err = mirrorctl.ImportFence(cmd.Context(), o.Source, c.Client)
-			if err != nil {
+			o.Target = c.Client
+			if err := mirrorctl.GuardImport(cmd.Context(), &o); err != nil {
 				return err
 			}
 			return c.importRedis(cmd, o)
@@ -95,7 +95,7 @@ func sourceFlags(cmd *cobra.Command, files *redisimport.TLSFiles) {
 
 func (c *remote) importRedis(cmd *cobra.Command, o redisimport.Options) error {
 	progress := rate.Sometimes{Interval: time.Second}
-	o.Target, o.Progress = c.Client, func(r *redisimport.Report) {
+	o.Progress = func(r *redisimport.Report) {
 		progress.Do(func() { fmt.Fprintf(cmd.ErrOrStderr(), "%d keys so far, %d skipped\n", r.Matched, r.Skipped) })
 	}
 	report, failed := redisimport.Run(cmd.Context(), o)
@@ -110,10 +110,12 @@ func (c *remote) importRedis(cmd *cobra.Command, o redisimport.Options) error {
 	if err := c.Print(cmd, result, importSummary(report, o)); err != nil {
 		return err
 	}
-	warnOfImport(cmd, report)
+	warnOfImport(cmd, report, o.Protect)
 	switch {
 	case failed != nil:
 		return fmt.Errorf("the import is incomplete, and can be repeated with --replace while Redis answers the application: %w", failed)
+	case report.Kept > 0:
+		return fmt.Errorf("--prune has deleted nothing: limitd has answered, and has %d matching keys that Redis may have evicted or lost; leave --prune out, or %s", report.Kept, redisimport.Accept)
 	case len(report.Unmatched) > 0:
 		return fmt.Errorf("no key in database %d of the source matches %s", o.Source.DB, strings.Trim(fmt.Sprintf("%q", report.Unmatched), "[]"))
 	case report.Skipped > 0:
@@ -122,11 +124,11 @@ func (c *remote) importRedis(cmd *cobra.Command, o redisimport.Options) error {
 	return nil
 }
 
-func warnOfImport(cmd *cobra.Command, report *redisimport.Report) {
+func warnOfImport(cmd *cobra.Command, report *redisimport.Report, protected bool) {
 	for _, pattern := range slices.Sorted(maps.Keys(report.Missed)) {
 		cmdutil.Warn(cmd, fmt.Sprintf("%d keys with a matching name in braces are not copied, and Redisson keeps its counts in such keys; add --match '%s'", report.Missed[pattern], pattern))
 	}
-	if report.Stale > 0 {
+	if report.Stale > 0 && !protected {
 		cmdutil.Warn(cmd, fmt.Sprintf("matching keys that only limitd has: %d; if a rehearsal left them, delete them with --replace --prune", report.Stale))
 	}
 	if report.LikeCell > 0 {

@@ -40,7 +40,7 @@ See docs/migrate.md.`,
 	}
 	move.Flags().StringArrayVar(&f.options.Exact, "exact", nil, "glob `PATTERN` of keys to copy during the pause, and to delete from limitd if Redis lacks them; can be repeated")
 	move.Flags().BoolVar(&f.options.Cell, "redis-cell", false, "convert the keys of redis-cell among those of --exact")
-	move.Flags().BoolVar(&f.options.Force, "force", false, "switch despite the findings that need it, such as recent drops")
+	move.Flags().BoolVar(&f.options.Force, "force", false, "switch despite the findings that need it, such as recent drops; if Redis answers already, accept its counts")
 	cmd.AddCommand(move, &cobra.Command{
 		Use: "status URL", Short: "Compare the stores; the exit code is 1 if anything speaks against a switch",
 		Args: cobra.ExactArgs(1), RunE: f.withStores(f.status),
@@ -112,6 +112,9 @@ func (f *mirrorFlags) move(cmd *cobra.Command, stores *mirrorctl.Stores, args []
 	if len(f.options.Exact) > 0 {
 		text += fmt.Sprintf("%d keys are exact in the databases %v; %d were corrected and %d deleted in the pause\n", r.Exact, r.Databases, r.Corrected, r.Deleted)
 	}
+	if r.Repaired > 0 {
+		text += fmt.Sprintf("%d keys had no TTL in limitd, and now expire as in Redis\n", r.Repaired)
+	}
 	return f.Print(cmd, r, text)
 }
 
@@ -155,7 +158,7 @@ func mirrorSummary(r *mirrorctl.Report) string {
 	}
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s answers\n\n", r.Answering)
-	for _, table := range [][]cmdutil.Object{proxies, rows} {
+	for _, table := range [][]cmdutil.Object{proxies, rows, dataRows(r)} {
 		if len(table) > 0 {
 			cmdutil.PrintTable(&out, table)
 			out.WriteString("\n")
@@ -181,6 +184,31 @@ func mirrorSummary(r *mirrorctl.Report) string {
 		}
 	}
 	return out.String()
+}
+
+func dataRows(r *mirrorctl.Report) (rows []cmdutil.Object) {
+	for _, c := range r.Data {
+		share := func(kinds ...redisimport.Difference) string {
+			n := 0
+			for _, d := range kinds {
+				n += c.Differ[d]
+			}
+			return fmt.Sprintf("%.3g%%", 100*float64(n)/float64(max(c.Keys, 1)))
+		}
+		compared := fmt.Sprint("all ", c.Keys)
+		if c.Partial {
+			compared = fmt.Sprint("a sample of ", c.Keys)
+		}
+		rows = append(rows, cmdutil.Object{
+			{Name: "db", Value: c.DB}, {Name: "pattern", Value: c.Pattern}, {Name: "keys", Value: compared},
+			{Name: "limitd_lacks", Value: share(redisimport.LimitdLacks, redisimport.OrphanInRedis)},
+			{Name: "redis_lacks", Value: share(redisimport.RedisLacks, redisimport.OrphanInLimitd)},
+			{Name: "other_count", Value: share(redisimport.Behind, redisimport.Ahead, redisimport.Unlike)},
+			{Name: "no_ttl", Value: share(redisimport.NoTTLInLimitd, redisimport.NoTTLInRedis)},
+			{Name: "brief", Value: share(redisimport.Brief)},
+		})
+	}
+	return rows
 }
 
 func averages(calls int64, sums ...float64) string {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
@@ -37,23 +38,35 @@ func (f *proxyFlags) mirroringProxy(ctx context.Context) (*proxyParts, error) {
 		return nil, err
 	}
 	inner := p.Inner()
+	var behind sync.WaitGroup
+	behind.Go(func() { p.Serve(context.Background(), inner) })
+	stop := func() {
+		inner.Close()
+		behind.Wait()
+	}
 	m, err := mirror.New(ctx, mirror.Config{
-		Limitd: inner, RedisAddr: source.Addr(), DialRedis: source.Dial, Board: board.New(source.Connect()),
+		Limitd: inner, RedisAddr: source.Addr(), DialRedis: source.Dial, CheckScheme: source.CheckScheme, Board: board.New(source.Connect()),
 		Timeout: cfg.Timeout, MaxClients: f.cfg.MaxClients, MaxRequestBytes: cfg.MaxRequestBytes, MaxBuffers: cfg.MaxBuffers, Log: cfg.Log,
 	})
 	if errors.As(err, new(redis.Error)) {
 		err = fmt.Errorf("%w (the proxy keeps its keys limitd:mirror:* there, with $%s and $%s)", err, redisimport.EnvUser, redisimport.EnvPassword)
 	}
 	if err != nil {
+		stop()
 		return nil, fmt.Errorf("--mirror %s: %w", source.Addr(), err)
 	}
 	serve := func(ctx context.Context, ln net.Listener) {
-		var behind sync.WaitGroup
-		behind.Go(func() { p.Serve(context.Background(), inner) })
 		m.Serve(ctx, ln)
-		inner.Close()
-		behind.Wait()
+		stop()
 	}
 	ready := func() bool { return m.Answering() == switches.Redis || p.Ready() }
-	return &proxyParts{serve, p.Reload, proxy.Handler(proxy.NewRegistry(append(m.Metrics(), p.Metrics())...), ready)}, nil
+	usual := proxy.Handler(proxy.NewRegistry(append(m.Metrics(), p.Metrics())...), ready)
+	handle := func(w http.ResponseWriter, r *http.Request) {
+		if err := m.RedisError(); err != nil && r.URL.Path == "/readyz" && m.Answering() == switches.Redis {
+			http.Error(w, fmt.Sprintf("--mirror %s: %v", source.Addr(), err), http.StatusServiceUnavailable)
+			return
+		}
+		usual.ServeHTTP(w, r)
+	}
+	return &proxyParts{serve, p.Reload, http.HandlerFunc(handle)}, nil
 }

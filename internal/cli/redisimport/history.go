@@ -3,8 +3,6 @@ package redisimport
 import (
 	"context"
 	"fmt"
-
-	"limitd/internal/client"
 )
 
 const reasonAbsent = "absent in limitd after an earlier import, so it may have been deleted there; --replace copies it"
@@ -27,10 +25,25 @@ func readHistory(ctx context.Context, to *target, from Source) (*history, error)
 	return h, err
 }
 
-// IsRecorded reports whether limitd knows of an import from a source into the same database.
-func IsRecorded(ctx context.Context, from Source, limitd client.Client) bool {
-	h, _ := readHistory(ctx, &target{client: limitd, db: from.DB}, from)
-	return len(h.patterns) > 0
+// Imported returns the patterns that were imported from Redis under any of its addresses.
+func (p Pair) Imported(ctx context.Context, addrs []string) (all []string, err error) {
+	for _, addr := range addrs {
+		h, err := readHistory(ctx, p.to, Source{addr: addr, DB: p.to.db})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, h.patterns...)
+	}
+	return all, nil
+}
+
+// Record notes that patterns were imported.
+func (p Pair) Record(ctx context.Context, imported []string) error {
+	h, err := readHistory(ctx, p.to, Source{addr: p.from.addr, DB: p.to.db})
+	if err != nil {
+		return err
+	}
+	return h.record(ctx, imported)
 }
 
 func (h *history) record(ctx context.Context, imported []string) error {

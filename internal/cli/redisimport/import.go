@@ -1,6 +1,6 @@
-// Package redisimport copies keys from a running Redis into limitd.
+// Package redisimport copies keys from a running Redis into limitd. For the mirror, a [Pair] compares the two.
 //
-// A key counts as unchanged if limitd has the same value, and a TTL within 2 s. A collection above
+// In an import, a key counts as unchanged if limitd has the same value, and a TTL within 2 s. A collection above
 // about 2 MiB always counts as different.
 package redisimport
 
@@ -9,8 +9,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -44,6 +46,13 @@ type Options struct {
 	DryRun   bool
 	Progress func(*Report) // called after each batch, unless it is nil
 
+	// Protect is for a limitd that has answered in place of the source, which may have lost counts. Prune then deletes
+	// nothing if it would delete over 1% of the keys. Unless KeysOnly is set, a key is skipped if limitd may have its better count.
+	Protect bool
+
+	// Known, if set, replaces the scan of the source. These keys are copied, and the matching ones that limitd has.
+	Known map[string]bool
+
 	// ReadAhead reads the next batch while limitd takes the previous one. That is faster, but the values
 	// are older when they arrive, so it suits a source whose writers are paused.
 	ReadAhead bool
@@ -65,6 +74,7 @@ type Report struct {
 	Deleted   int      `json:"deleted"`             // by Prune; not part of Matched
 	Unmatched []string `json:"unmatched,omitempty"` // patterns that no key of the source matches
 	Stale     int      `json:"stale"`               // without Prune, the keys that it would delete
+	Kept      int      `json:"kept,omitempty"`      // the keys that Protect has kept it from deleting
 
 	// Missed counts the keys that seem to belong to matching ones, by the pattern that would copy them.
 	Missed map[string]int `json:"missed,omitempty"`
@@ -77,6 +87,9 @@ type Report struct {
 
 	Permanent  int   `json:"-"` // of those copied or replaced, the keys without a TTL
 	Unrecorded error `json:"-"` // why a later import will not know of this one
+
+	Found    map[string]bool `json:"-"` // the matching keys, for Options.Known
+	Scanning time.Duration   `json:"-"` // the time spent in the source's SCAN
 }
 
 // Skipped lists the keys that were not imported for one reason.
@@ -110,6 +123,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		found:   map[string]bool{},
 		stored:  make(chan error, 1),
 	}
+	r.report.Found = r.found
 	return r.report, r.importAll(ctx)
 }
 
@@ -164,7 +178,8 @@ func (r *run) importAll(ctx context.Context) error {
 		}
 	}
 	if !r.DryRun && r.report.Matched > 0 && r.report.Unrecorded == nil {
-		used := slices.DeleteFunc(slices.Clone(r.Match), func(p string) bool { return slices.Contains(r.unused, p) })
+		// Under a mirror, which takes Replace, a pattern for lockouts must be compared even if nobody is locked out now.
+		used := slices.DeleteFunc(slices.Clone(r.Match), func(p string) bool { return !r.Replace && slices.Contains(r.unused, p) })
 		r.report.Unrecorded = r.earlier.record(ctx, used)
 	}
 	return nil
@@ -184,13 +199,18 @@ func (r *run) loadHistory(ctx context.Context) (err error) {
 }
 
 func (r *run) importNode(ctx context.Context, from *reader) error {
+	if r.Known != nil {
+		return r.importKnown(ctx, from)
+	}
 	filter := patterns(r.Match).filter()
 	if !r.KeysOnly {
 		filter = "*" + patterns(r.Match).prefix() + "*" // also finds companions
 	}
 	var selected []string
 	for cursor, more := uint64(0), true; more; more = cursor != 0 {
+		began := time.Now()
 		keys, next, err := from.redis.Scan(ctx, cursor, filter, scanCount).Result()
+		r.report.Scanning += time.Since(began)
 		if err != nil {
 			return sourceError(from.addr, err)
 		}
@@ -207,6 +227,16 @@ func (r *run) importNode(ctx context.Context, from *reader) error {
 		}
 	}
 	return nil
+}
+
+func (r *run) importKnown(ctx context.Context, from *reader) error {
+	importNew := func(keys []string) error { return r.importKeys(ctx, from, r.selectKeys(keys)) }
+	for keys := range slices.Chunk(slices.Collect(maps.Keys(r.Known)), batchKeys) {
+		if err := importNew(keys); err != nil {
+			return err
+		}
+	}
+	return r.to.eachBatch(ctx, patterns(r.Match).filter(), importNew)
 }
 
 // selectKeys returns the keys that match and are new, and remembers them.
@@ -234,6 +264,11 @@ func (r *run) importKeys(ctx context.Context, from *reader, keys []string) error
 	entries, err := from.measure(ctx, keys)
 	if err != nil {
 		return sourceError(from.addr, err)
+	}
+	if r.Protect && !r.KeysOnly {
+		if err := (Pair{from, r.to}).skipBetter(ctx, entries); err != nil {
+			return err
+		}
 	}
 	for _, batch := range batches(entries, maxBatchLength, func(e *entry) int { return e.length }) {
 		if err := from.read(ctx, batch); err != nil {

@@ -16,6 +16,9 @@ const (
 // special are the bytes that have a meaning in a pattern.
 const special = `*?[\`
 
+// quote returns a pattern that matches only the text.
+var quote = strings.NewReplacer(`*`, `\*`, `?`, `\?`, `[`, `\[`, `\`, `\\`).Replace
+
 // patterns selects the keys that match any of its globs.
 type patterns []string
 

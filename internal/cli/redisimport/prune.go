@@ -12,58 +12,88 @@ import (
 
 // prune deletes from limitd the matching keys that the source lacks. Without Prune, it counts them.
 func (r *run) prune(ctx context.Context, sources []*reader) error {
+	var stale []string
+	lasting := 0
 	match := patterns(r.Match)
-	for cursor, more := "0", true; more; more = cursor != "0" {
-		keys, next, err := r.to.scan(ctx, cursor, match.filter())
+	err := r.to.eachBatch(ctx, match.filter(), func(keys []string) error {
+		keys = slices.DeleteFunc(keys, func(key string) bool { return r.found[key] || !match.match(key) })
+		absent, err := lacking(ctx, sources, keys)
 		if err != nil {
-			return fmt.Errorf("listing limitd's keys: %w", err)
-		}
-		cursor = next
-		keys = slices.DeleteFunc(keys, func(key string) bool { return r.found[key] || isOwn(key) || !match.match(key) })
-		// Under a mirror, both stores have gained keys since the source was scanned.
-		for _, from := range sources {
-			keys, err = from.lacks(ctx, keys)
-			if err != nil {
-				return sourceError(from.addr, err)
-			}
-		}
-		if err := r.remove(ctx, keys); err != nil {
 			return err
 		}
+		return r.to.each(ctx, absent, func(e *entry) [][]any { return [][]any{{"TYPE", e.key}, {"PTTL", e.key}} }, func(e *entry, replies []*redis.Cmd) {
+			if kind, _ := replies[0].Text(); !sources[0].couldHave(kind) {
+				return
+			}
+			stale = append(stale, e.key)
+			if ms := integer(replies[1]); ms == -1 || ms > BriefFor.Milliseconds() {
+				lasting++
+			}
+		})
+	})
+	switch {
+	case err != nil:
+		return err
+	case !r.Prune:
+		r.report.Stale = len(stale)
+	case r.Protect && lasting > (r.report.Matched-r.report.Expired)/100:
+		r.report.Kept = len(stale)
+	case r.DryRun:
+		r.report.Deleted = len(stale)
+	default:
+		return r.remove(ctx, sources, stale)
 	}
 	return nil
+}
+
+// lacking returns the keys that no source has now. Under a mirror, both stores gain keys all the time.
+func lacking(ctx context.Context, sources []*reader, keys []string) (absent []*entry, err error) {
+	for _, from := range sources {
+		keys, err = from.lacks(ctx, keys)
+		if err != nil {
+			return nil, sourceError(from.addr, err)
+		}
+	}
+	for _, key := range keys {
+		absent = append(absent, &entry{key: key})
+	}
+	return absent, nil
 }
 
 func isOwn(key string) bool {
 	return strings.HasPrefix(key, historyPrefix) || strings.HasPrefix(key, mirrorPrefix)
 }
 
-// remove deletes those of the keys that have a type that the import could have written.
-func (r *run) remove(ctx context.Context, keys []string) error {
-	var entries, stale []*entry
-	for _, key := range keys {
-		entries = append(entries, &entry{key: key})
-	}
-	err := r.to.each(ctx, entries, func(e *entry) [][]any { return [][]any{{"TYPE", e.key}} }, func(e *entry, replies []*redis.Cmd) {
-		name, _ := replies[0].Text()
-		if kinds[name] != nil || (r.Cell && name == cellKind.name) {
-			stale = append(stale, e)
+// remove deletes those of the keys that the sources still lack.
+func (r *run) remove(ctx context.Context, sources []*reader, keys []string) error {
+	for batch := range slices.Chunk(keys, batchKeys) {
+		absent, err := lacking(ctx, sources, batch)
+		if err != nil {
+			return err
 		}
-	})
-	if err != nil {
-		return err
+		err = r.to.change(ctx, absent, func(e *entry) [][]any { return [][]any{{"DEL", e.key}} }, func(_ *entry, replies []*redis.Cmd) {
+			r.report.Deleted += int(integer(replies[0]))
+		})
+		if err != nil {
+			return err
+		}
 	}
-	if !r.Prune {
-		r.report.Stale += len(stale)
-		return nil
+	return nil
+}
+
+// eachBatch scans limitd, and leaves out the keys of its own tools.
+func (t *target) eachBatch(ctx context.Context, filter string, use func(keys []string) error) error {
+	for cursor, more := "0", true; more; more = cursor != "0" {
+		keys, next, err := t.scan(ctx, cursor, filter)
+		if err != nil {
+			return fmt.Errorf("listing limitd's keys: %w", err)
+		}
+		cursor = next
+		if err := use(slices.DeleteFunc(keys, isOwn)); err != nil {
+			return err
+		}
 	}
-	if r.DryRun {
-		r.report.Deleted += len(stale)
-		return nil
-	}
-	return r.to.change(ctx, stale, func(e *entry) [][]any { return [][]any{{"DEL", e.key}} }, func(_ *entry, replies []*redis.Cmd) {
-		r.report.Deleted += int(integer(replies[0]))
-	})
+	return nil
 }
 
 // scan is one step of SCAN. A follower's own copy lacks the latest writes, so the step runs on the

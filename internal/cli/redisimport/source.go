@@ -1,11 +1,15 @@
 package redisimport
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"net/url"
@@ -20,6 +24,7 @@ import (
 
 	"limitd/internal/base/certs"
 	"limitd/internal/client"
+	"limitd/internal/proxy/mirror/board"
 )
 
 // The environment variables that supply what the URL lacks.
@@ -91,6 +96,36 @@ func (s Source) Addr() string { return s.addr }
 // Dial opens a connection, with TLS if the URL asks for it, and does not log in.
 func (s Source) Dial(ctx context.Context) (net.Conn, error) { return client.Dial(ctx, s.addr, s.tls) }
 
+// CheckScheme returns a board.ErrScheme if a server that gave no reply answers with TLS in place of none, or the
+// reverse. It sends no password.
+func (s Source) CheckScheme(ctx context.Context, failure error) error {
+	if errors.As(failure, new(redis.Error)) || errors.As(failure, new(*tls.CertificateVerificationError)) || errors.Is(failure, board.ErrUnsupported) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	conn, err := client.Dial(ctx, s.addr, nil)
+	if err != nil {
+		return nil
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	if s.tls == nil {
+		host, _, _ := net.SplitHostPort(s.addr)
+		// With no authority to trust, the handshake ends as soon as the server has shown a certificate.
+		err := tls.Client(conn, &tls.Config{ServerName: host, RootCAs: x509.NewCertPool()}).Handshake()
+		if errors.As(err, new(*tls.CertificateVerificationError)) {
+			return fmt.Errorf("%w: the server needs TLS, so write rediss://", board.ErrScheme)
+		}
+		return nil
+	}
+	io.WriteString(conn, "PING\r\n")
+	reply, _ := bufio.NewReader(conn).ReadSlice('\n')
+	if bytes.HasPrefix(reply, []byte("+PONG")) || bytes.HasPrefix(reply, []byte("-NOAUTH")) {
+		return fmt.Errorf("%w: the server accepts connections without TLS, so write redis:// (%v)", board.ErrScheme, failure)
+	}
+	return nil
+}
+
 // Connect returns a client that logs in, selects the URL's database and honours the deadlines of
 // contexts. It sends a command again once if the connection breaks.
 func (s Source) Connect() *redis.Client { return s.connect(s.addr) }
@@ -117,7 +152,7 @@ func (s Source) masters(ctx context.Context) ([]master, error) {
 		if s.password != "" && redis.HasErrorPrefix(err, "unknown command") { // the reply quotes the arguments
 			err = errors.New("the server has no AUTH command")
 		}
-		return nil, sourceError(s.addr, err)
+		return nil, sourceError(s.addr, cmp.Or(s.CheckScheme(ctx, err), err))
 	}
 	// Every user may send HELLO, but servers before Redis 6 do not know it.
 	hello, _ := r.Do(ctx, "HELLO", 2).Slice()

@@ -72,11 +72,11 @@ func (t *target) send(ctx context.Context, entries []*entry, commands func(*entr
 
 // do sends one command.
 func (t *target) do(ctx context.Context, command ...any) (any, error) {
-	replies, err := t.send(ctx, []*entry{{}}, func(*entry) [][]any { return [][]any{command} })
+	replies, err := t.pipeline(ctx, [][]any{command})
 	if err != nil {
 		return nil, err
 	}
-	return replies[0][0].Result()
+	return replies[0].Result()
 }
 
 // change is each for commands that change the application's keys. They run in transactions, behind the fence.

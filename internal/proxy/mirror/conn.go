@@ -33,6 +33,8 @@ func (m *Mirror) connect(ctx context.Context, store switches.Store, l login, tim
 	dial := m.cfg.DialRedis
 	if store == switches.Limitd {
 		dial = m.cfg.Limitd.Dial
+	} else if err := m.control.checkError(); errors.Is(err, board.ErrUnsupported) {
+		return nil, err
 	}
 	socket, err := dial(ctx)
 	if err != nil {
@@ -46,22 +48,14 @@ func (m *Mirror) connect(ctx context.Context, store switches.Store, l login, tim
 	if i := slices.IndexFunc(replies, (*reply).failed); i >= 0 {
 		err = loginError(replies[i].err)
 	}
+	if err == nil {
+		_, err = c.exchange(l.names.commands()) // a store may refuse these
+	}
 	if err != nil {
 		c.close()
 		return nil, err
 	}
 	return c, nil
-}
-
-// setName names a connection to Redis, so that limitd mirror status can find the clients that bypass the proxies.
-func (c *conn) setName(name string) {
-	if c.store != switches.Redis {
-		return
-	}
-	replies, err := c.exchange([]*command{newCommand("CLIENT", "SETNAME", board.ClientName+name)})
-	if err == nil && replies[0].hasError("NOPERM", "ERR") {
-		c.m.unnamed.Store(true)
-	}
 }
 
 func (c *conn) isOpen() bool { return c != nil && c.open.Err() == nil }

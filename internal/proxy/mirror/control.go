@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -33,10 +34,11 @@ type control struct {
 	id   string // of the switch
 
 	heardRedis, heardLimitd atomic.Bool
+	checked                 atomic.Pointer[error]
 
 	// Only the goroutine for Redis uses these.
 	published board.Proxy
-	failing   bool
+	failure   error           // of the last poll
 	seen      switches.Switch // in Redis, at the last poll
 }
 
@@ -45,18 +47,44 @@ func newControl(m *Mirror) control {
 	return control{m: m, name: host + "/" + strings.ToLower(rand.Text()[:6]), id: switches.ID(m.cfg.RedisAddr)}
 }
 
-// start polls Redis for the first time. It returns only an error that waiting would not cure.
+// start polls Redis for the first time. It returns only an error that waiting would not cure, and none while
+// limitd answers, because the clients do not need Redis then.
 func (c *control) start(ctx context.Context) error {
 	err := c.poll(ctx)
-	refused := func(prefix string) bool { return redis.HasErrorPrefix(err, prefix) }
-	switch {
-	case slices.ContainsFunc(words("NOAUTH,WRONGPASS,NOPERM,AUTH,invalid password,unknown command"), refused):
-		return err
-	case errors.Is(err, board.ErrUnsupported), errors.As(err, new(*tls.CertificateVerificationError)):
-		return err
+	if !isLasting(err) {
+		return nil
 	}
-	return nil
+	for end := time.Now().Add(c.m.cfg.Timeout); ctx.Err() == nil && time.Now().Before(end) && !c.pollLimitd(); {
+		time.Sleep(pollInPause)
+	}
+	if c.m.Answering() == switches.Limitd {
+		return nil
+	}
+	return err
 }
+
+func isLasting(err error) bool {
+	refused := func(prefix string) bool { return redis.HasErrorPrefix(err, prefix) }
+	return slices.ContainsFunc(words("NOAUTH,WRONGPASS,NOPERM,AUTH,invalid password,unknown command"), refused) ||
+		errors.Is(err, board.ErrUnsupported) || errors.Is(err, board.ErrScheme) || errors.As(err, new(*tls.CertificateVerificationError))
+}
+
+// check finds out whether Redis is suitable, and which commands it has.
+func (c *control) check(ctx context.Context) error {
+	quick, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	err := c.m.cfg.Board.Check(quick)
+	if err == nil {
+		c.m.offer.learn(quick, c.m.cfg.Board)
+	} else {
+		err = cmp.Or(c.m.cfg.CheckScheme(ctx, err), err)
+	}
+	c.checked.Store(&err)
+	return err
+}
+
+// checkError returns the result of the last check.
+func (c *control) checkError() error { return *c.checked.Load() }
 
 // awaitSwitch returns once the proxy knows which store answers, or has waited for both in vain.
 func (c *control) awaitSwitch(ctx context.Context) {
@@ -80,25 +108,34 @@ func (c *control) obey(s switches.Switch) {
 
 func (c *control) followLimitd(ctx context.Context) {
 	for ; ctx.Err() == nil; time.Sleep(pollEvery / 2) {
-		cluster, all := c.m.cfg.Limitd.Cluster()
-		if cluster != "" {
-			c.obey(all[c.id].Switch)
-			c.heardLimitd.Store(true)
-		}
+		c.pollLimitd()
 	}
+}
+
+// pollLimitd obeys limitd's copy of the switch, and reports whether that is known.
+func (c *control) pollLimitd() bool {
+	cluster, all := c.m.cfg.Limitd.Cluster()
+	if cluster != "" {
+		c.obey(all[c.id].Switch)
+		c.heardLimitd.Store(true)
+	}
+	return cluster != ""
 }
 
 func (c *control) followRedis(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := c.poll(context.WithoutCancel(ctx))
-		if err != nil && !c.failing {
+		isNew := c.failure == nil || isLasting(err) != isLasting(c.failure)
+		if err != nil && isNew {
 			c.m.cfg.Log.Error("cannot use the mirror's keys in Redis", "redis", c.m.cfg.RedisAddr, "error", err)
-		} else if err == nil && c.failing {
+		} else if err == nil && c.failure != nil {
 			c.m.cfg.Log.Info("the mirror's keys in Redis can be used again")
 		}
-		c.failing = err != nil
+		c.failure = err
 		if pause, _ := c.m.gate.state(); pause != 0 {
 			time.Sleep(pollInPause)
+		} else if isLasting(err) {
+			time.Sleep(publishEvery) // each attempt opens a connection
 		} else {
 			time.Sleep(pollEvery)
 		}
@@ -110,14 +147,14 @@ func (c *control) followRedis(ctx context.Context) {
 
 // poll obeys the orders in Redis, and publishes the report if it is due.
 func (c *control) poll(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
-	defer cancel()
-	b := c.m.cfg.Board
 	if !c.heardRedis.Load() {
-		if err := b.Check(ctx); err != nil {
+		if err := c.check(ctx); err != nil {
 			return err
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	b := c.m.cfg.Board
 	orders, err := b.Orders(ctx)
 	if err != nil {
 		return err
@@ -137,6 +174,8 @@ func (c *control) poll(ctx context.Context) error {
 	}
 	p.Unknown = c.m.scripts.unknown(p.Switch.Store())
 	p.Refused = c.m.stats.refusedNames()
+	p.Misses = c.m.stats.missed()
+	p.Lost = c.m.stats.lost.Load()
 	p.Rows, p.Databases = c.m.stats.report(time.Now())
 	if err := b.Publish(ctx, p); err != nil {
 		return err
@@ -169,7 +208,7 @@ func (c *control) report(now time.Time) board.Proxy {
 	m := c.m
 	p := board.Proxy{
 		Name: c.name, Seen: now, Redis: m.cfg.RedisAddr, Switch: m.gate.position(),
-		Clients: int(m.clients.Load()), Unnamed: m.unnamed.Load(),
+		Clients: int(m.clients.Load()), Unnamed: true,
 	}
 	p.Cluster, _ = m.cfg.Limitd.Cluster()
 	// A call is first open, then queued, and then perhaps in doubt. Looking in that order misses none.

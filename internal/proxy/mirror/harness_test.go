@@ -84,8 +84,9 @@ func newRig(t *testing.T) *rig {
 	var err error
 	r.m, err = New(t.Context(), Config{
 		Limitd: r, RedisAddr: "redis", Board: r.board,
-		DialRedis: func(context.Context) (net.Conn, error) { return dial(r.stores[switches.Redis]) },
-		Timeout:   patience, MaxClients: 100, MaxRequestBytes: 3 << 20, MaxBuffers: 64 << 20, Log: quiet,
+		DialRedis:   func(context.Context) (net.Conn, error) { return dial(r.stores[switches.Redis]) },
+		CheckScheme: func(context.Context, error) error { return nil },
+		Timeout:     patience, MaxClients: 100, MaxRequestBytes: 3 << 20, MaxBuffers: 64 << 20, Log: quiet,
 	})
 	r.must(err)
 	ln := nettest.Listen(r.t)

@@ -3,8 +3,6 @@ package mirror
 import (
 	"strconv"
 
-	"github.com/tidwall/redcon"
-
 	"limitd/internal/wire"
 )
 
@@ -14,8 +12,11 @@ type login struct {
 	user, password string
 	resp3          bool
 	db             int
-	name           string
+	names
 }
+
+// names are what a client calls itself. limitd's reply to a failed EXEC depends on the library.
+type names struct{ name, library string }
 
 // update applies a command that the first store has accepted.
 func (l *login) update(c *command) {
@@ -58,7 +59,7 @@ func (l *login) hello(args [][]byte) {
 	}
 }
 
-// commands repeats the login on a new connection, except for the name.
+// commands repeats the login on a new connection, except for the names.
 func (l login) commands() (all []*command) {
 	if l.user != "" {
 		all = append(all, newCommand("AUTH", l.user, l.password))
@@ -74,13 +75,12 @@ func (l login) commands() (all []*command) {
 	return all
 }
 
-// appendName appends the reply of CLIENT GETNAME. The store's would be the proxy's name.
-func (l login) appendName(out []byte) []byte {
-	switch {
-	case l.name != "":
-		return redcon.AppendBulkString(out, l.name)
-	case l.resp3:
-		return append(out, "_\r\n"...)
+func (n names) commands() (all []*command) {
+	if n.name != "" {
+		all = append(all, newCommand("CLIENT", "SETNAME", n.name))
 	}
-	return redcon.AppendNull(out)
+	if n.library != "" {
+		all = append(all, newCommand("CLIENT", "SETINFO", "LIB-NAME", n.library))
+	}
+	return all
 }

@@ -8,6 +8,9 @@
 //	reply.go    reads replies
 //	scripts.go  remembers scripts, for a store that lacks them
 //	queue.go    takes the calls to the second store
+//	expiry.go   gives a TTL to a counter that has begun only there
+//	trials.go   tries in limitd the commands that are not mirrored
+//	offer.go    tells clients only of the commands that both stores have
 //	gate.go     the store that answers, and the pause
 //	control.go  follows the switch, and publishes the report
 //	stats.go    counts calls and compares replies
@@ -30,6 +33,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"limitd/internal/base/buffers"
 	"limitd/internal/base/socket"
 	"limitd/internal/base/switches"
@@ -50,6 +55,8 @@ type Config struct {
 	RedisAddr string
 	DialRedis func(context.Context) (net.Conn, error)
 	Board     board.Board
+	// CheckScheme returns a board.ErrScheme if that explains a failure to reach Redis.
+	CheckScheme func(ctx context.Context, failure error) error
 
 	Timeout         time.Duration // for the sessions to end, and then for the queue to empty
 	MaxClients      int
@@ -65,19 +72,22 @@ type Mirror struct {
 	queue   queue
 	scripts scripts
 	stats   stats
+	trials  trials
+	offer   offer
 	control control
 	buffers buffers.Budget
 
 	clients     atomic.Int64
-	unnamed     atomic.Bool  // see board.Proxy
 	missedUnder atomic.Int64 // the number of the switch when Redis last missed a call
 }
 
-// New returns a mirror. It fails if Redis answers and is unsuitable, but not if it is down.
+// New returns a mirror. It fails if Redis answers and is unsuitable, but not if it is down. cfg.Limitd must be serving.
 func New(ctx context.Context, cfg Config) (*Mirror, error) {
 	m := &Mirror{cfg: cfg, scripts: newScripts(), stats: newStats()}
 	m.gate.changed = make(chan struct{})
 	m.queue = queue{m: m, lanes: map[route]*lane{}}
+	m.trials.waiting = make(chan trial, maxWaitingTrials)
+	m.offer.assume()
 	m.control = newControl(m)
 	m.buffers.Max = cfg.MaxBuffers
 	return m, m.control.start(ctx)
@@ -86,12 +96,22 @@ func New(ctx context.Context, cfg Config) (*Mirror, error) {
 // Answering returns the first store.
 func (m *Mirror) Answering() switches.Store { return m.gate.position().Store() }
 
+// RedisError returns why Redis has not been usable since the start, or nil. A refusal of the proxy's own login
+// does not count, because the clients have theirs.
+func (m *Mirror) RedisError() error {
+	if err := m.control.checkError(); !errors.As(err, new(redis.Error)) {
+		return err
+	}
+	return nil
+}
+
 // Serve accepts clients until ctx ends. It then answers the commands that it has read, and empties the queue.
 func (m *Mirror) Serve(ctx context.Context, ln net.Listener) {
 	following, stopFollowing := context.WithCancel(context.Background())
 	var followers, sessions sync.WaitGroup
 	followers.Go(func() { m.control.followRedis(following) })
 	followers.Go(func() { m.control.followLimitd(following) })
+	followers.Go(func() { m.runTrials(following) })
 	defer followers.Wait()
 	defer stopFollowing()
 	defer context.AfterFunc(ctx, func() { ln.Close() })()

@@ -230,3 +230,49 @@ func TestLimitdRejectsLateCopies(t *testing.T) {
 	copies("7 redis", "*2") // the way back was recorded only in Redis
 	c.do("RL.MIRROR PAUSE "+switches.ID("another")+" 1", "+OK")
 }
+
+func TestCounterGetsItsTTLInTheSecondStore(t *testing.T) {
+	for _, first := range []switches.Store{switches.Redis, switches.Limitd} {
+		t.Run(string(first), func(t *testing.T) {
+			r := newRig(t)
+			r.switchTo(first)
+			r.connect(r.stores[first]).do("SET a 5 EX 7999; SET b 5 EX 7999; HSET h n 5; EXPIRE h 7999; SET permanent 5", "+OK; +OK; :1; :1; +OK")
+			r.connect(r.addr).do("INCR a; DECRBY b 2; HINCRBY h n 3; INCR permanent", ":6; :3; :8; :6")
+			r.inBoth("TTL a; TTL b; TTL h; TTL permanent", ":79; :79; :79; :-1")
+		})
+	}
+}
+
+func TestCounterExpiresBetweenTheStores(t *testing.T) {
+	r := newRig(t)
+	direct := r.connect(r.stores[switches.Redis])
+	direct.do("SET n 5", "+OK")
+	r.node.Disk.Lock()
+	r.connect(r.addr).do("INCR n", ":6")
+	direct.do("PEXPIRE n 0", ":1")
+	r.node.Disk.Unlock()
+	r.inBoth("EXISTS n", ":0")
+}
+
+func TestOnlyCommonCommandsAreOffered(t *testing.T) {
+	r := newRig(t)
+	c := r.connect(r.addr)
+	for _, store := range []switches.Store{switches.Redis, switches.Limitd} {
+		r.switchTo(store)
+		c.do("COMMAND INFO RL.TAKE pfadd GET; COMMAND DOCS rl.take pfadd; COMMAND GETKEYS GET k", "*3 $-1 $-1 *10 $3 get; *0; *1 $1 k")
+		c.do("COMMAND", fmt.Sprint("*", len(*r.m.offer.names.Load()), " "))
+	}
+}
+
+func TestLibraryNameFollowsASwitch(t *testing.T) {
+	r := newRig(t)
+	c := r.connect(r.addr)
+	c.do("CLIENT SETINFO LIB-NAME predis", "")
+	r.switchTo(switches.Limitd)
+	c.send("CLIENT INFO")
+	info, err := readReply(c.in)
+	r.must(err)
+	if !strings.Contains(string(info.raw), "lib-name=predis") {
+		t.Errorf("%s", info.raw)
+	}
+}

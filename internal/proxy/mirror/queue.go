@@ -17,7 +17,7 @@ import (
 const (
 	maxQueuedBytes = 32 << 20
 	maxQueuedTime  = 5 * time.Second
-	// MaxLanes is also the most connections that the queue opens.
+	// MaxLanes is also the most connections that the queue opens to a store.
 	MaxLanes = 64
 )
 
@@ -70,6 +70,21 @@ func (c *call) row() string {
 	return strings.Join(names, " ")
 }
 
+// key returns the call's first key, or nil.
+func (c *call) key() []byte {
+	for _, cmd := range c.commands {
+		switch {
+		case cmd.runsScript():
+			if len(cmd.args) > 3 && string(cmd.args[2]) != "0" {
+				return cmd.args[3]
+			}
+		case len(cmd.args) > 1 && !strings.Contains(cmd.name, " "):
+			return cmd.args[1]
+		}
+	}
+	return nil
+}
+
 // route says which lane a call takes.
 type route struct {
 	store switches.Store
@@ -90,6 +105,7 @@ type lane struct {
 	waiting []*call // guarded by queue.mu
 	wake    chan struct{}
 	conn    *conn
+	first   *conn // to the first store, for copyTTLs
 }
 
 func (q *queue) add(to route, c *call) {
@@ -203,10 +219,19 @@ func (q *queue) send(ctx context.Context, l *lane, calls []*call) {
 	}
 	l.conn.loadScripts(commands)
 	replies, _ := l.conn.exchange(commands) // the calls without replies are drops
-	for _, c := range calls {
+	results := make([]*summary, len(calls))
+	var counters []string
+	for i, c := range calls {
 		n := min(len(c.commands), len(replies))
-		q.finish(l, c, q.result(l, c, replies[:n]))
+		results[i] = q.result(l, c, replies[:n])
 		replies = replies[n:]
+		if c.startsCounter(results[i]) {
+			counters = append(counters, string(c.key()))
+		}
+	}
+	q.copyTTLs(ctx, l, counters) // before a pause can be confirmed
+	for i, c := range calls {
+		q.finish(l, c, results[i])
 	}
 }
 
@@ -215,7 +240,6 @@ func (q *queue) connect(ctx context.Context, l *lane) *summary {
 	var err error
 	l.conn, err = q.m.connect(ctx, l.store, l.login, mirrorTimeout)
 	if err == nil {
-		l.conn.setName("")
 		q.m.scripts.distrust(l.store)
 		return nil
 	}

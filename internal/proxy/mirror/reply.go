@@ -27,6 +27,7 @@ type reply struct {
 type summary struct {
 	err   string // its first error, also within an array
 	count int    // of its numbers
+	found int    // values other than those for an absent key: null, 0 and the TTL -2
 	board.Sums
 }
 
@@ -104,6 +105,9 @@ func (r *reply) readLine(in *bufio.Reader) ([]byte, error) {
 
 // note adds one value to the summary. Scripts return fractions as strings, so those count as numbers too.
 func (s *summary) note(kind byte, text []byte) {
+	if kind != '_' && string(text) != "0" && string(text) != "-2" {
+		s.found++
+	}
 	switch {
 	case kind == '-' || kind == '!':
 		if s.err == "" {

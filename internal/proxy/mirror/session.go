@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,13 +35,12 @@ type session struct {
 
 	first   *conn       // to the store that answered last
 	unwatch func() bool // stops first's end from ending the session
-	named   bool        // first has its name
 	login   login
 
-	entered  bool  // it has passed the gate, and not left
-	multi    *call // the open transaction, or nil
-	watching bool
-	piped    bool // the last batch was not the end of the client's pipeline
+	entered bool  // it has passed the gate, and not left
+	multi   *call // the open transaction, or nil
+	watch   *call // the WATCH commands in force, or nil
+	piped   bool  // the last batch was not the end of the client's pipeline
 }
 
 func newSession(m *Mirror, client net.Conn) *session {
@@ -92,6 +92,9 @@ func (s *session) read() error {
 	if s.multi != nil {
 		size += s.multi.memory
 	}
+	if s.watch != nil {
+		size += s.watch.memory
+	}
 	if !s.mem.Hold(max(0, size-ownMemory)) {
 		s.out.Write([]byte("-ERR the buffers of all connections have reached limitd proxy --max-buffers\r\n"))
 		return buffers.ErrFull
@@ -112,19 +115,19 @@ func (s *session) answer(ctx context.Context, batch []*command) error {
 	s.piped = s.in.continues()
 	s.screen(batch, piped)
 	if s.multi == nil {
-		if !s.named && slices.ContainsFunc(batch, (*command).isMirrored) {
-			s.first.setName(s.login.name)
-			s.named = true
-		}
 		s.first.loadScripts(batch)
 	}
 	replies, failed := s.first.exchange(batch)
+	if failed != nil {
+		s.m.stats.lost.Add(int64(len(batch) - len(replies)))
+	}
 	var out []byte
 	for i, r := range replies {
+		s.m.stats.addFirst(s.first.store, batch[i], r)
 		s.note(batch[i], r)
 		out = s.appendReply(out, batch[i], r, piped)
 	}
-	if s.multi == nil && !s.watching {
+	if s.multi == nil && s.watch == nil {
 		s.leave()
 	}
 	_, err := s.out.Write(out)
@@ -150,7 +153,6 @@ func (s *session) enter(ctx context.Context) error {
 		return fmt.Errorf("the proxy cannot connect to %s; the command has not run: %w", store, err)
 	}
 	s.first = first
-	s.named = false
 	s.unwatch = context.AfterFunc(first.open, func() {
 		if s.m.Answering() == store {
 			s.stopReading()
@@ -173,7 +175,7 @@ func (s *session) disconnect() {
 	}
 }
 
-// screen refuses the commands that the first store must not get.
+// screen refuses or changes the commands that the first store must not get as they are.
 func (s *session) screen(batch []*command, piped bool) {
 	inMulti := s.multi != nil
 	alone := len(batch) == 1 && !piped && !inMulti
@@ -188,6 +190,10 @@ func (s *session) screen(batch []*command, piped bool) {
 			c.refuse("ERR limitd proxy --mirror does not support " + c.name + " inside MULTI")
 		case alone && c.bySHA() && s.m.scripts.askFor(s.first.store, c.sha):
 			c.refuse("NOSCRIPT No matching script. Please use EVAL.")
+		case c.name == "COMMAND" && !inMulti:
+			s.m.offer.restrict(c)
+		case c.name == "CLIENT SETINFO" && len(c.args) == 4 && wire.Is(c.args[2], "lib-name"):
+			s.login.library = printable(c.args[3], 64) // even if this store is too old for the command
 		case c.name == "MULTI":
 			inMulti = true
 		case c.name == "EXEC", c.name == "DISCARD", c.name == "RESET":
@@ -211,30 +217,30 @@ func (s *session) note(c *command, r *reply) {
 		s.m.scripts.note(s.first.store, c, r)
 	case c.name == "DISCARD", c.name == "RESET":
 		s.endTransaction()
-		s.updateLogin(c)
+		s.login.update(c)
 	case s.multi != nil:
 		s.multi.add(c)
 	case c.name == "MULTI":
 		s.multi = new(call).add(c)
-	case c.name == "WATCH", c.name == "UNWATCH":
-		s.watching = c.name == "WATCH"
+	case c.name == "WATCH":
+		s.watch = cmp.Or(s.watch, new(call)).add(c)
+	case c.name == "UNWATCH":
+		s.endTransaction()
+	case slices.Contains(tried, c.name):
+		s.m.trials.add(s.route(), new(call).add(c))
 	case c.isMirrored():
 		s.m.scripts.note(s.first.store, c, r)
 		s.mirror(new(call).add(c), r)
 	default:
-		s.updateLogin(c)
+		s.login.update(c)
 	}
 }
 
 func (s *session) endTransaction() {
 	s.multi = nil
-	s.watching = false
-}
-
-func (s *session) updateLogin(c *command) {
-	if c.name == "RESET" || slices.Contains(ofLogin, c.name) {
-		s.login.update(c)
-		s.named = false
+	if s.watch != nil {
+		s.m.trials.add(s.route(), s.watch)
+		s.watch = nil
 	}
 }
 
@@ -256,18 +262,21 @@ func (s *session) mirrorTransaction(exec *command, r *reply) {
 }
 
 func (s *session) mirror(c *call, r *reply) {
-	to := route{s.first.store.Other(), s.login}
-	to.name = ""
 	c.first = r.summary
-	s.m.queue.add(to, c)
+	s.m.queue.add(s.route(), c)
+}
+
+// route leads to the second store.
+func (s *session) route() route {
+	to := route{s.first.store.Other(), s.login}
+	to.names = names{}
+	return to
 }
 
 func (s *session) appendReply(out []byte, c *command, r *reply, piped bool) []byte {
 	switch {
 	case c.instead != nil:
 		return append(out, c.instead...)
-	case c.name == "CLIENT GETNAME" && !r.failed() && s.multi == nil:
-		return s.login.appendName(out)
 	case piped && s.first.store == switches.Limitd && r.failed() && r.hasError("TRYAGAIN", "CLUSTERDOWN", "LOADING"):
 		// limitd has seen only a part of the pipeline; see resp/pipeline_retry.go.
 		return redcon.AppendError(out, "BUSY retry this command alone, because others in its pipeline may be charged: "+r.err)

@@ -1,9 +1,11 @@
 package mirror
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -13,7 +15,9 @@ import (
 )
 
 const (
-	maxRows = 64 // further commands share the row "others"
+	maxRows      = 64 // further commands share the row "others"
+	maxMisses    = 32 // prefixes; further ones share the empty prefix
+	maxMissedKey = 512
 	// The recent counts are those of the present period and the one before.
 	period = 30 * time.Second
 )
@@ -23,6 +27,8 @@ type stats struct {
 	rows      map[string]*row
 	databases map[int]bool
 	refused   map[string]bool // names of unsupported commands
+	misses    []board.Miss
+	lost      atomic.Int64 // see board.Proxy
 	total     board.Counts
 	began     time.Time // of the present period
 }
@@ -42,16 +48,82 @@ func (s *stats) add(to route, c *call, second *summary) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.databases[to.db] = true
+	r := s.row(name)
+	counts := r.compare(to.store, &c.first, second)
+	r.add(counts)
+	s.total.Add(counts)
+	if counts.Compared > 0 && c.first.found != second.found && c.key() != nil {
+		s.addMiss(to.db, c.key())
+	}
+}
+
+// row returns the row for a name. The caller holds the lock.
+func (s *stats) row(name string) *row {
 	if s.rows[name] == nil && len(s.rows) >= maxRows {
 		name = "others"
 	}
 	if s.rows[name] == nil {
 		s.rows[name] = &row{}
 	}
-	r := s.rows[name]
-	counts := r.compare(to.store, &c.first, second)
-	for _, sum := range []*board.Counts{&s.total, &r.Total, &r.Recent, &r.present} {
+	return s.rows[name]
+}
+
+func (r *row) add(counts board.Counts) {
+	for _, sum := range []*board.Counts{&r.Total, &r.Recent, &r.present} {
 		sum.Add(counts)
+	}
+}
+
+func (s *stats) addMiss(db int, key []byte) {
+	key = bytes.Clone(key[:min(len(key), maxMissedKey)])
+	prefix := board.Prefix(string(key))
+	find := func() int {
+		return slices.IndexFunc(s.misses, func(m board.Miss) bool { return m.DB == db && m.Prefix == prefix })
+	}
+	if find() < 0 && len(s.misses) >= maxMisses {
+		prefix = ""
+	}
+	if find() < 0 {
+		s.misses = append(s.misses, board.Miss{DB: db, Prefix: prefix})
+	}
+	m := &s.misses[find()]
+	m.Count++
+	m.Key = key
+}
+
+func (s *stats) missed() []board.Miss {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.misses)
+}
+
+// addFirst counts a command if the first store has refused it. It leaves out the errors that libraries expect
+// while they connect and load their code.
+func (s *stats) addFirst(store switches.Store, c *command, r *reply) {
+	switch {
+	case r.ran(c), c.instead != nil:
+		return
+	case r.hasError("NOSCRIPT", "ERR Function not found", "ERR Library", "EXECABORT", "NOAUTH"):
+		return
+	case !c.isMirrored() && c.name != "WATCH" && !slices.Contains(tried, c.name):
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	row := s.row(c.row())
+	row.Refusal = string(store) + ": " + r.err
+	row.add(board.Counts{Refusals: 1})
+}
+
+// addTrial notes limitd's error in a trial, or its success if that is empty.
+func (s *stats) addTrial(name, err string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != "" {
+		r := s.row(name)
+		r.add(r.compare(switches.Limitd, &summary{}, &summary{err: err}))
+	} else if r := s.rows[name]; r != nil {
+		r.Lasting = false
 	}
 }
 

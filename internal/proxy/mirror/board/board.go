@@ -27,31 +27,30 @@ const (
 	Gone = 10 * time.Second
 	// ReloadFor is how long a request to reload scripts stays in force.
 	ReloadFor = time.Hour
-	// ClientName begins the name of each of the mirror's connections to Redis.
-	ClientName = "limitd-mirror:"
 )
 
 // Board reads and writes the keys.
 type Board struct{ Redis *redis.Client }
 
-// New returns the board in a Redis. The client must not have been used yet.
-func New(r *redis.Client) Board {
-	r.Options().OnConnect = func(ctx context.Context, c *redis.Conn) error {
-		c.ClientSetName(ctx, ClientName) // its user may not be allowed to
-		return nil
-	}
-	return Board{r}
-}
+// New returns the board in a Redis.
+func New(r *redis.Client) Board { return Board{r} }
 
 // ErrUnsupported marks a Redis that cannot be mirrored.
 var ErrUnsupported = errors.New("the mirror needs the primary endpoint of a Redis without cluster mode or Sentinel")
 
-// Check returns ErrUnsupported if the keys could be on another server, now or after a failover.
+// ErrScheme marks a URL that is wrong about TLS.
+var ErrScheme = errors.New("the URL has the wrong scheme")
+
+// Check returns ErrUnsupported if the server is limitd, or if the keys could be on another server, now or after a failover.
 func (b Board) Check(ctx context.Context) error {
 	if err := b.Redis.Ping(ctx).Err(); err != nil {
 		return err
 	}
 	info := b.Redis.InfoMap(ctx, "server")
+	own, _ := b.Known(ctx, []string{"rl.take"})
+	if info.Item("Server", "limitd_version") != "" || len(own) > 0 {
+		return fmt.Errorf("it is limitd, whose address belongs in --addr; %w", ErrUnsupported)
+	}
 	mode := cmp.Or(info.Item("Server", "redis_mode"), info.Item("Server", "server_mode"))
 	hello, _ := b.Redis.Do(ctx, "HELLO", 2).Slice() // for a user who may not run INFO
 	for _, refused := range []string{"cluster", "sentinel"} {
@@ -66,6 +65,21 @@ func (b Board) Check(ctx context.Context) error {
 	return nil
 }
 
+// Known returns those of some commands that the server has.
+func (b Board) Known(ctx context.Context, commands []string) (known []string, err error) {
+	args := []any{"COMMAND", "INFO"}
+	for _, name := range commands {
+		args = append(args, name)
+	}
+	entries, err := b.Redis.Do(ctx, args...).Slice()
+	for i, name := range commands {
+		if i < len(entries) && entries[i] != nil {
+			known = append(known, name)
+		}
+	}
+	return known, err
+}
+
 // Position is Redis's copy of the switch.
 type Position struct {
 	switches.Switch
@@ -73,6 +87,7 @@ type Position struct {
 
 	Proxies    int  `json:"proxies,omitempty"`    // that were mirroring at the switch
 	Incomplete bool `json:"incomplete,omitempty"` // Redis has missed calls or lost keys since
+	Trusted    bool `json:"trusted,omitempty"`    // limitd has never answered, or the operator has accepted Redis's counts since
 }
 
 // Orders are what the proxies obey.
@@ -107,6 +122,7 @@ func (b Board) Orders(ctx context.Context) (o Orders, err error) {
 		if p.Switch == o.Switch {
 			p.Proxies = max(p.Proxies, o.Proxies)
 			p.Incomplete = p.Incomplete || o.Incomplete
+			p.Trusted = p.Trusted || o.Trusted
 		}
 		if switches.Later(o.Switch, p.Switch) == p.Switch {
 			o.Position = p
@@ -155,8 +171,11 @@ func (b Board) Remove(ctx context.Context, name string) error {
 // ErrReport is the error of a report that cannot be read.
 var ErrReport = errors.New("a proxy's report is invalid")
 
-// Proxies returns the reports of the running proxies, by name. It removes those that are an hour old.
-func (b Board) Proxies(ctx context.Context) ([]Proxy, error) {
+// Proxies returns the reports of the running proxies, by name.
+func (b Board) Proxies(ctx context.Context) ([]Proxy, error) { return b.Reports(ctx, Gone) }
+
+// Reports returns the reports that are younger than maxAge, by name. It removes those that are an hour old.
+func (b Board) Reports(ctx context.Context, maxAge time.Duration) ([]Proxy, error) {
 	pipe := b.Redis.Pipeline()
 	now, reports := pipe.Time(ctx), pipe.HGetAll(ctx, proxiesKey)
 	if _, err := pipe.Exec(ctx); err != nil {
@@ -169,7 +188,7 @@ func (b Board) Proxies(ctx context.Context) ([]Proxy, error) {
 			return nil, fmt.Errorf("%w; delete the field %.80q of the key %s: %w", ErrReport, name, proxiesKey, err)
 		}
 		switch age := now.Val().Sub(p.Seen); {
-		case age < Gone:
+		case age < maxAge:
 			all = append(all, p)
 		case age > time.Hour:
 			_ = b.Remove(ctx, name) // the next reader tries again

@@ -1,6 +1,7 @@
 package board
 
 import (
+	"regexp"
 	"time"
 
 	"limitd/internal/base/switches"
@@ -19,11 +20,26 @@ type Proxy struct {
 	Open      int            `json:"open"`      // sessions with a batch, a MULTI or a WATCH
 	Queued    int            `json:"queued"`    // calls that the second store has not answered
 	Databases []int          `json:"databases"` // in which its clients have run commands
-	Unnamed   bool           `json:"unnamed"`   // Redis has refused it ClientName
+	Unnamed   bool           `json:"unnamed"`   // always true, or limitd mirror 0.7.0 would take its connections for a bypass
 	Unknown   []string       `json:"unknown_scripts"`
 	Refused   []string       `json:"refused,omitempty"` // the unsupported commands that its clients have sent
 	Rows      map[string]Row `json:"commands,omitempty"`
+	Misses    []Miss         `json:"misses,omitempty"`
+	Lost      int64          `json:"lost,omitempty"` // commands that may have run in the first store, which gave no result
 }
+
+// Miss counts the commands that have found a value in only one store, for the keys with one [Prefix].
+type Miss struct {
+	DB     int    `json:"db"`
+	Prefix string `json:"prefix"`
+	Count  int64  `json:"count"`
+	Key    []byte `json:"key,omitempty"` // the last one, which may be a secret
+}
+
+var firstWord = regexp.MustCompile(`^[ -@{]{0,8}[a-zA-Z]{1,16}[[:punct:]]?`)
+
+// Prefix returns a key up to its first word and the separator after that, such as "rl:" or ":1:django.". It may be empty.
+func Prefix(key string) string { return firstWord.FindString(key) }
 
 // Row is the statistics of one command, script or transaction.
 type Row struct {
@@ -32,6 +48,7 @@ type Row struct {
 
 	Error   string `json:"error,omitempty"`   // the last that only one store gave, after that store's name
 	Lasting bool   `json:"lasting,omitempty"` // it says that the call cannot work, and none has worked since
+	Refusal string `json:"refusal,omitempty"` // the last of the first store, after its name
 }
 
 // Counts are sums over calls.
@@ -42,6 +59,8 @@ type Counts struct {
 	Compared int64 `json:"compared"` // the others, over which the sums below are taken
 	Redis    Sums  `json:"redis"`
 	Limitd   Sums  `json:"limitd"`
+
+	Refusals int64 `json:"refusals"` // commands that the first store has not run; they are no calls
 }
 
 // MaxNumbers is how many of a reply's numbers are summed.
@@ -58,6 +77,7 @@ func (c *Counts) Add(other Counts) {
 	c.Calls += other.Calls
 	c.Drops += other.Drops
 	c.Errors += other.Errors
+	c.Refusals += other.Refusals
 	c.Compared += other.Compared
 	c.Redis.add(other.Redis)
 	c.Limitd.add(other.Limitd)

@@ -1,0 +1,109 @@
+package mirrorctl
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"limitd/internal/cli/redisimport"
+	"limitd/internal/proxy/mirror/board"
+)
+
+// briefPercent is the share of keys that may have a redisimport.Brief difference.
+const briefPercent = 2
+
+const (
+	importAgain = "import with --replace, and if the difference returns, look for an instance that bypasses the proxies"
+	pruneThem   = "unless another application owns them, import with --replace --prune"
+	useExact    = "import with --replace, and if the difference returns, cover them with --exact"
+	keepLimitd  = "limitd has the better counts if Redis has evicted or lost them, so leave out --prune and --exact; " + redisimport.Accept
+	chooseStore = "an import keeps those of limitd; " + redisimport.Accept
+)
+
+// findings describes each lasting difference. While Redis answers, the advice depends on survey.trustsRedis.
+var findings = []struct {
+	redisimport.Difference
+	text               string
+	trusted, otherwise string
+}{
+	{redisimport.LimitdLacks, "are missing in limitd", importAgain, importAgain},
+	{redisimport.Behind, "have a lower count or another expiry in limitd", importAgain, importAgain},
+	{redisimport.OrphanInRedis, "exist only in Redis, and have no TTL", importAgain, "delete those that should have expired, and import the others with --replace"},
+	{redisimport.NoTTLInRedis, "have no TTL in Redis, but one in limitd", importAgain, chooseStore},
+	{redisimport.RedisLacks, "are missing in Redis", pruneThem, keepLimitd},
+	{redisimport.Ahead, "have a higher count in limitd", useExact, keepLimitd},
+	{redisimport.OrphanInLimitd, "exist only in limitd, and have no TTL", pruneThem, "delete those that should have expired; " + keepLimitd},
+	{redisimport.NoTTLInLimitd, "have no TTL in limitd, but one in Redis", "", ""},
+	{redisimport.Unlike, "have different values", useExact, chooseStore},
+}
+
+// judge adds the objections that follow from a sample.
+func (r *Report) judge(db int, s *redisimport.Sample) {
+	share := func(keys []string) string {
+		return fmt.Sprintf("database %d: %d of %d keys of %q", db, len(keys), s.Keys, s.Pattern)
+	}
+	var unimported []string
+	for _, f := range findings {
+		keys := s.Found[f.Difference]
+		if len(keys) == 0 {
+			continue
+		}
+		text := fmt.Sprintf("%s %s, such as %s", share(keys), f.text, examples(keys, s.Imported))
+		switch {
+		case r.survey.Limitd:
+			r.object(Warning, "%s", text)
+		case f.Difference == redisimport.NoTTLInLimitd:
+			r.Notes = append(r.Notes, "In "+text+". The switch gives them that TTL.")
+		case f.Difference == redisimport.OrphanInLimitd && r.deletesOrphans(s):
+			r.Notes = append(r.Notes, "In "+text+". The switch deletes them, because all such keys expire in Redis.")
+		case !s.Imported:
+			unimported = append(unimported, keys...)
+		case r.survey.trustsRedis():
+			r.object(NeedsForce, "%s; %s", text, f.trusted)
+		case f.Difference == redisimport.RedisLacks: // the switch brings them back
+			r.object(Warning, "%s; %s", text, f.otherwise)
+		default:
+			r.object(NeedsForce, "%s; %s", text, f.otherwise)
+		}
+	}
+	if len(unimported) > 0 {
+		r.object(NeedsForce, "%s differ, and no import from this address covers them, such as %s; import those of the limiter, "+
+			"and keep sessions and caches off its connection", share(unimported), examples(unimported, false))
+	}
+	if brief := s.Found[redisimport.Brief]; 100*len(brief) > briefPercent*s.Keys {
+		r.object(Warning, "%s differ, but expire within 2 minutes; if that lasts, look for an instance that bypasses the proxies", share(brief))
+	}
+}
+
+var lastWord = regexp.MustCompile(`[[:alnum:]]*$`)
+
+// examples names the first keys. Unless whole is set, it gives only what those with one prefix have in common.
+func examples(keys []string, whole bool) string {
+	const shown = 5
+	if !whole {
+		groups := map[string][]string{}
+		for _, key := range keys {
+			groups[board.Prefix(key)] = append(groups[board.Prefix(key)], key)
+		}
+		keys = nil
+		for _, prefix := range slices.Sorted(maps.Keys(groups)) {
+			keys = append(keys, max(prefix, sharedWords(groups[prefix]))+"*")
+		}
+	}
+	list := fmt.Sprintf("%.100q", keys[:min(shown, len(keys))])
+	return list[1 : len(list)-1]
+}
+
+// sharedWords returns the whole words with which several keys begin.
+func sharedWords(keys []string) string {
+	shared, last := slices.Min(keys), slices.Max(keys)
+	if shared == last {
+		return ""
+	}
+	for !strings.HasPrefix(last, shared) {
+		shared = shared[:len(shared)-1]
+	}
+	return lastWord.ReplaceAllString(shared, "")
+}

@@ -1,0 +1,47 @@
+package redisimport
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestDiffer(t *testing.T) {
+	const day = 24 * time.Hour
+	text := func(value string, ttl time.Duration) state {
+		return state{"string", ttl, int64(len(value)), []string{value}}
+	}
+	hash := func(items string) state { return state{"hash", day, 2, strings.Fields(items)} }
+	log := func(n int64) state { return state{"zset", day, n, nil} }
+	for name, c := range map[string]struct {
+		redis, limitd state
+		want          Difference
+	}{
+		"one call":          {text("3", day), text("2", day), ""},
+		"two calls":         {text("3", day), text("1", day), Behind},
+		"a tenth":           {text("1000", day), text("900", day), ""},
+		"over a tenth":      {text("1000", day), text("899", day), Behind},
+		"evicted":           {text("1", day), text("500", time.Hour), Ahead},
+		"lockout":           {text("1", BriefFor+1), state{}, LimitdLacks},
+		"short lockout":     {text("1", BriefFor), state{}, Brief},
+		"end of a window":   {text("1", day), text("500", time.Second), Brief},
+		"extended lockout":  {text("4", day), text("4", time.Minute), Behind},
+		"later window":      {text("2", time.Hour), text("1", day), Behind},
+		"GCRA":              {text("315000000.1", day), text("315000000.2", day), ""},
+		"GCRA evicted":      {text("315000000", time.Hour), text("315082800", day), Ahead},
+		"redis-cell":        {text("1798000000000000000", day), state{kind: "limit", ttl: day}, ""},
+		"redis-cell behind": {text("1798000000000000000", day), state{kind: "limit", ttl: time.Hour}, Behind},
+		"blob":              {text("a", day), text("b", day), Unlike},
+		"log":               {log(9), log(3), Behind},
+		"type":              {log(1), text("1", day), Unlike},
+		"bucket":            {hash("tokens 5 at 1798000000"), hash("at 1798000001 tokens 5.01"), ""},
+		"fuller bucket":     {hash("tokens 0 at 1798000000"), hash("tokens 50 at 1798000000"), Unlike},
+		"lost EXPIRE":       {text("1", time.Minute), text("70", forever), NoTTLInLimitd},
+		"lost more":         {text("70", day), text("1", forever), Behind},
+		"permanent":         {text("1", forever), text("1", forever), ""},
+	} {
+		if got := differ(c.redis, c.limitd); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
