@@ -33,7 +33,7 @@ func startInstance(t *testing.T, application string, store endpoint) instance {
 		scheme = "rediss"
 	}
 	env := []string{
-		fmt.Sprintf("REDIS_URL=%s://:%s@%s", scheme, password, store.addr), "WORK_MS=10", "PORT=" + framework.PortOf(addr),
+		fmt.Sprintf("REDIS_URL=%s://default:%s@%s", scheme, password, store.addr), "WORK_MS=10", "PORT=" + framework.PortOf(addr),
 		"SSL_CERT_FILE=" + store.ca, "NODE_EXTRA_CA_CERTS=" + store.ca,
 	}
 	framework.NeedNodeJS(t, "e2e/sick/apps")

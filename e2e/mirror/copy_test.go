@@ -37,7 +37,7 @@ func TestLateImportChangesNothing(t *testing.T) {
 			})
 			late := relayed.launch("import redis URL --match quota --match same --replace --prune")
 			framework.Eventually(t, time.Minute, "the import writes", func() bool { return held.String() != "" })
-			s.await(0, "", "mirror switch URL limitd")
+			s.await(0, "", "mirror switch URL limitd --force")
 			switched.Done()
 			if late.Wait(time.Minute) != 2 || !strings.Contains(late.Out.String(), "a switch of the mirror") {
 				t.Error("the import has not reported the switch")
@@ -55,7 +55,7 @@ func TestTwentyThousandExactKeys(t *testing.T) {
 			proxy := s.startProxy()
 			framework.WantReply(t, s.redis.client, "1", "EVAL",
 				"for i = 1, 20000 do local key = 'quota:' .. i redis.call("+write+") redis.call('EXPIRE', key, 3600) end return 1", 0)
-			s.await(0, "", "mirror status URL")
+			s.await(1, "no import", "mirror status URL")
 			began := time.Now()
 			s.run(0, "import redis URL --match quota:*")
 			t.Log("the import took", time.Since(began))

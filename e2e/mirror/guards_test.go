@@ -16,7 +16,7 @@ func TestExactRefusesDoubtfulPatterns(t *testing.T) {
 	limitd := s.cluster.Leader().Client
 	framework.WantReply(t, s.startProxy().client, "OK", "MSET", "quota:ann", 1, "{quota:ann}:value", 1)
 	framework.WantReply(t, limitd, "OK", "MSET", "quota:other", 7, "lock:other", 7)
-	s.await(0, "No import from this address", "mirror status URL")
+	s.await(1, "no import from this address", "mirror status URL")
 	refusal := s.run(2, "mirror switch URL limitd --exact quota:* --exact lock:*")
 	for _, want := range []string{"only limitd has (2)", `matches --exact "lock:*"`, "add --exact '{quota:"} {
 		if !strings.Contains(refusal, want) {
@@ -51,15 +51,18 @@ func TestWayBackWarnsOfLostCounts(t *testing.T) {
 			proxy := s.startProxy()
 			s.await(0, "", "mirror switch URL limitd")
 			s.await(0, "Nothing speaks against a switch to redis", "mirror status URL")
+			framework.WantReply(t, proxy.client, "OK", "SET", "quota", 7)
+			s.awaitValue("quota", "7")
 			framework.WantReply(t, s.redis.client, "OK", damage...)
-			framework.WantReply(t, proxy.client, "1", "INCR", "quota")
-			s.await(1, "Redis has missed calls", "mirror status URL")
+			framework.WantReply(t, proxy.client, "8", "INCR", "quota")
+			s.await(1, "1 of 1 keys", "mirror status URL")
 			s.startProxy()
 			proxy.Cmd.Process.Signal(syscall.SIGTERM) // the warning outlives a rollout
-			s.await(0, "Redis has missed calls", "mirror switch URL redis")
-			s.await(2, "overwrite better counts", "mirror switch URL limitd --exact quota --force")
-			s.await(2, "overwrite better counts", "import redis URL --match quota --replace")
-			s.run(0, "mirror switch URL redis --force")
+			s.await(0, "1 of 1 keys", "mirror switch URL redis")
+			s.await(2, "Redis may have lost", "mirror switch URL limitd --exact quota --force")
+			s.await(2, "Redis may have lost", "import redis URL --match quota --replace")
+			framework.WantReply(t, s.cluster.Leader().Client, "8", "GET", "quota")
+			s.await(0, "are accepted", "mirror switch URL redis --force")
 			s.run(0, "import redis URL --match quota --replace")
 		})
 	}

@@ -87,7 +87,7 @@ func killDuringSwitch(t *testing.T, victim string, at step) {
 
 	time.Sleep(switches.Pause) // the calls continue across the end of an abandoned pause
 	counters.AwaitProgress()
-	answering := survivors[0].client.Get(t.Context(), "store").Val()
+	answering := survivors[0].client.Get(t.Context(), storeKey).Val()
 	t.Logf("exit code %d, and %s answers", code, answering)
 	if report, _ := s.try("mirror status URL"); !strings.HasPrefix(report, answering+" answers") {
 		t.Errorf("the report is\n%s", report)
@@ -110,7 +110,7 @@ func watchForTwoStores(counters *framework.Counters, to string) func(endpoint) {
 		counters.Start("the store of "+proxy.addr, func(int64) error {
 			time.Sleep(framework.Pace)
 			late := switched.Load()
-			store, err := proxy.client.Get(context.Background(), "store").Result()
+			store, err := proxy.client.Get(context.Background(), storeKey).Result()
 			if store == to {
 				switched.Store(true)
 			} else if err == nil && late {

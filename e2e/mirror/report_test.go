@@ -8,8 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
+
 	"limitd/e2e/framework"
 	"limitd/internal/cli/mirrorctl"
+	"limitd/internal/testutil/testenv"
 )
 
 func TestReportRevealsABypass(t *testing.T) {
@@ -24,12 +27,13 @@ func TestReportRevealsABypass(t *testing.T) {
 				}
 			}
 			use("ann")
+			s.try(importAll) // only this application's patterns match
 			s.await(0, "Nothing speaks against", "mirror status URL")
 
 			instances = append(instances, startInstance(t, application, s.redis))
 			use("bob")
 			use("eve")
-			s.await(1, "connections bypass the proxies", "mirror status URL")
+			s.await(1, "have a lower count", "mirror status URL")
 			t.Log(s.await(1, "the averages differ", "mirror status URL"))
 		})
 	}
@@ -52,7 +56,26 @@ func TestReportRevealsAMissingCommand(t *testing.T) {
 				t.Errorf("the objections do not name the command: %v, %v", report.Objections, err)
 			}
 			s.run(2, "mirror switch URL limitd")
-			framework.WantReply(t, proxy.client, "redis", "GET", "store")
+			framework.WantReply(t, proxy.client, "redis", "GET", storeKey)
 		})
 	}
+}
+
+func TestReportRevealsAWatchThatLimitdRefuses(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, valkeyServer, 1)
+	proxy := s.startProxy()
+	var keys []string
+	for i := range 10_001 {
+		keys = append(keys, fmt.Sprint("second:", i))
+	}
+	watch := func() error { return proxy.client.Watch(t.Context(), func(*redis.Tx) error { return nil }, keys...) }
+	testenv.Must(t, watch())
+	s.await(1, "WATCH does not work in limitd", status)
+	s.says(2, toLimitd, "WATCH")
+	s.await(0, "", toLimitd+" --force")
+	if watch() == nil {
+		t.Fatal("limitd accepts the command")
+	}
+	s.await(1, "WATCH: clients got 1 refusals", status)
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/tls"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +25,8 @@ const (
 	password     = "both-stores-accept-this"
 	redisServer  = "redis-server-8.8"
 	valkeyServer = "valkey-server"
+
+	storeKey = "limitd:mirror:store" // the report ignores keys with this prefix
 
 	// restricted are the commands that ElastiCache does not offer.
 	restricted = "BGREWRITEAOF BGSAVE CONFIG DEBUG MIGRATE MODULE PSYNC REPLICAOF SAVE SHUTDOWN SLAVEOF SYNC"
@@ -74,7 +75,7 @@ func startRedis(t *testing.T, program string) endpoint {
 	return endpoint{process, addr, ca.CertFile, dial(t, addr, &tls.Config{RootCAs: pool, ServerName: "127.0.0.1"})}.awaitReady()
 }
 
-// site has both stores. In each, the key "store" has the store's name.
+// site has both stores. In each, storeKey has the store's name.
 type site struct {
 	t       *testing.T
 	redis   endpoint
@@ -84,29 +85,36 @@ type site struct {
 }
 
 func startSite(t *testing.T, program string, nodes int) *site {
-	s := &site{t: t, redis: startRedis(t, program), cluster: framework.NewCluster(t, nodes, "requirepass = '"+password+"'")}
+	return startSiteWith(t, startRedis(t, program), nodes)
+}
+
+func startSiteWith(t *testing.T, old endpoint, nodes int) *site {
+	s := &site{t: t, redis: old, cluster: framework.NewCluster(t, nodes, "requirepass = '"+password+"'")}
 	var addrs []string
 	for _, nd := range s.cluster.Nodes {
 		nd.Client = dial(t, nd.Addr, nil)
 		addrs = append(addrs, nd.Addr)
 	}
 	s.url = "rediss://" + s.redis.addr
+	if old.ca == "" {
+		s.url = "redis://" + old.addr
+	}
 	s.nodes = strings.Join(addrs, ",")
 	s.cluster.StartAll()
 	framework.Eventually(t, time.Minute, "the feature level", func() bool {
 		leader := s.cluster.Leader().Client
-		return leader.WritesEntry() == framework.ThisEntry && leader.Set(t.Context(), "store", "limitd", 0).Err() == nil
+		return leader.WritesEntry() == framework.ThisEntry && leader.Set(t.Context(), storeKey, "limitd", 0).Err() == nil
 	})
-	framework.WantReply(t, s.redis.client, "OK", "SET", "store", "redis")
+	framework.WantReply(t, s.redis.client, "OK", "SET", storeKey, "redis")
 	s.addDocumentedUser()
 	return s
 }
 
 // addDocumentedUser creates the manual's user in Redis, with which the proxies and the commands log in.
 func (s *site) addDocumentedUser() {
-	line := regexp.MustCompile(`(?s)ACL SETUSER mirror .*?\n\n`).FindString(framework.ReadText(s.t, "../../docs/mirror.md"))
-	var args []any
-	for word := range strings.FieldsSeq(strings.Replace(line, "PASSWORD", password, 1)) {
+	line := regexp.MustCompile(`on %R.*`).FindString(framework.ReadText(s.t, "../../docs/mirror.md"))
+	args := []any{"ACL", "SETUSER", "mirror", ">" + password}
+	for word := range strings.FieldsSeq(line) {
 		args = append(args, word)
 	}
 	framework.WantReply(s.t, s.redis.client, "OK", args...)
@@ -114,8 +122,7 @@ func (s *site) addDocumentedUser() {
 
 // launch starts a command of limitd that connects to both stores. The word URL stands for Redis.
 func (s *site) launch(command string) *framework.Process {
-	args := append(strings.Fields(command), "--addr", s.nodes, "--source-cacert", s.redis.ca)
-	args[slices.Index(args, "URL")] = s.url
+	args := append(strings.Fields(strings.Replace(command, "URL", s.url, 1)), "--addr", s.nodes, "--source-cacert", s.redis.ca)
 	env := []string{redisimport.EnvUser + "=mirror", redisimport.EnvPassword + "=" + password, "LIMITD_PASSWORD=" + password}
 	return framework.LaunchProgram(s.t, framework.Binary, env, s.cluster.Dir, command, args...)
 }
@@ -167,7 +174,7 @@ func (s *site) startProxy() endpoint {
 func awaitAnswering(t *testing.T, store string, proxies ...endpoint) {
 	t.Helper()
 	for _, p := range proxies {
-		framework.Eventually(t, 10*time.Second, store+" answers", func() bool { return p.client.Get(t.Context(), "store").Val() == store })
+		framework.Eventually(t, 10*time.Second, store+" answers", func() bool { return p.client.Get(t.Context(), storeKey).Val() == store })
 	}
 }
 

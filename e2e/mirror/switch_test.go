@@ -22,10 +22,10 @@ func TestSwitchAndBack(t *testing.T) {
 	s.await(0, "", "mirror switch URL limitd --force --exact count:* --exact lockout:*")
 	awaitAnswering(t, "limitd", append(proxies, s.startProxy())...)
 	framework.WantReply(t, proxies[0].client, "[7 1 <nil>]", "MGET", "count:old", "lockout:kept", "lockout:lifted")
-	if output := s.run(2, "import redis URL --match store --replace"); !strings.Contains(output, "has been switched to limitd") {
+	if output := s.run(2, "import redis URL --match count:* --replace"); !strings.Contains(output, "has been switched to limitd") {
 		t.Errorf("the import was refused with %q", output)
 	}
-	framework.WantReply(t, proxies[0].client, "limitd", "GET", "store")
+	framework.WantReply(t, proxies[0].client, "limitd", "GET", storeKey)
 	counters.AwaitProgress()
 
 	s.run(0, "mirror switch URL redis")
@@ -57,7 +57,7 @@ func TestWayBackWithEveryNodeDead(t *testing.T) {
 	s.cluster.StartAll()
 	counters.AwaitProgress()
 	for _, p := range append(proxies, s.startProxy()) {
-		framework.WantReply(t, p.client, "redis", "GET", "store")
+		framework.WantReply(t, p.client, "redis", "GET", storeKey)
 	}
 	counters.Stop()
 	s.run(0, "import redis URL --match quota --replace")
