@@ -35,8 +35,49 @@ func TestEvictedQuotasSurviveTheWayBack(t *testing.T) {
 	s.says(1, status, "limitd has the better counts")
 	s.says(2, importQuotas+" --prune", "deleted nothing")
 	s.says(2, toLimitd+" --exact quota:* --force", "would delete 500 keys")
+	framework.WantReply(t, proxy.client, "1", "INCR", "quota:1")
+	framework.WantReply(t, proxy.client, "1", "EXPIRE", "quota:1", 86400)
+	s.says(2, importQuotas, "skipped 1 of 2")
 	s.await(0, "", toLimitd)
-	framework.WantReply(t, proxy.client, "[1000 1000]", "MGET", "quota:1", "quota:500")
+	framework.WantReply(t, proxy.client, "[1001 1000]", "MGET", "quota:1", "quota:500")
+}
+
+func TestPruneKeepsASingleLostQuota(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	fill(t, s.redis.client, "quota:", 500, 5)
+	s.startProxy()
+	s.await(0, "", toLimitd+" --exact quota:*")
+	framework.WantReply(t, s.redis.client, "1", "DEL", "quota:7")
+	s.says(0, toRedis, `"quota:7"`)
+	s.says(2, importQuotas+" --prune", "deleted nothing")
+	framework.WantReply(t, s.cluster.Leader().Client, "5", "GET", "quota:7")
+}
+
+func TestFullRedisIsNoFinishedMove(t *testing.T) {
+	t.Parallel()
+	s := startSiteWith(t, startOpenRedis(t, valkeyServer), 1)
+	fill(t, s.redis.client, "quota:", 100, 5)
+	s.startProxy()
+	s.await(0, "", toLimitd+" --exact quota:*")
+	framework.WantReply(t, s.redis.client, "OK", "CONFIG", "SET", "maxmemory", 1)
+	s.await(1, "Redis refuses writes", status)
+	s.says(1, status, "100 of 100")
+	s.says(2, toRedis, "OOM")
+}
+
+// Nobody who is locked out makes a call, so both stores give the same replies.
+func TestForgottenPrefixIsNamed(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	fill(t, s.redis.client, "app:quota:", 5, 1)
+	fill(t, s.redis.client, "app:lock:", 50, 1)
+	proxy := s.startProxy()
+	s.run(0, "import redis URL --match app:quota:*")
+	for _, key := range []string{"app:quota:ann", "app:lock:ann", "app:quota:bob"} {
+		framework.WantReply(t, proxy.client, "0", "EXISTS", key)
+	}
+	s.await(1, `"app:lock:*"`, status)
 }
 
 func TestAdviceFollowsTheData(t *testing.T) {
@@ -116,7 +157,7 @@ exec(sys.argv[2])`
 			run(proxy, strings.Replace(use, "ID", id, 1))
 			s.await(1, `":1:django.contrib.sessions.*"`, status)
 			s.says(2, toLimitd, "200 of 20", `":1:django.contrib.sessions.*"`)
-			if report := s.run(1, status+" --json"); strings.Contains(report, "sessions.cache") || strings.Contains(report, `"key"`) {
+			if report := s.run(1, status+" --json"); strings.Contains(report, "sessions.cache") || strings.Contains(report, `"lowest"`) {
 				t.Errorf("the report has a session's name:\n%s", report)
 			}
 		})

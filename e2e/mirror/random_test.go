@@ -104,7 +104,7 @@ func (w *world) importKeys(db int, flags string) {
 	w.t.Log("import", db, flags)
 	before := w.counts(w.cluster.Leader().Client)
 	w.try(fmt.Sprintf("import redis URL/%d --replace %s", db, flags))
-	if lost := losses(before, w.counts(w.cluster.Leader().Client), false); w.answered && len(lost) > len(before)/100 {
+	if lost := losses(before, w.counts(w.cluster.Leader().Client), false); w.answered && len(lost) > 0 {
 		w.t.Fatalf("the import has lost %q", lost)
 	}
 }
@@ -140,7 +140,12 @@ func (w *world) switchOver() (exact bool) {
 		command += " --exact quota:* --exact lock:*"
 	}
 	w.t.Log(command)
-	w.await(0, "", command)
+	if output, code := w.try(command); code != 0 {
+		if strings.Contains(output, "--exact") { // it has guards of its own
+			command, exact = toLimitd, false
+		}
+		w.await(0, "", command)
+	}
 	w.onLimitd = !w.onLimitd
 	w.answered = true
 	w.resetControl()

@@ -60,9 +60,11 @@ func (s *Stores) sample(ctx context.Context, r *Report, db int, exact []string) 
 	addrs := []string{s.source.Addr()}
 	for _, p := range r.survey.proxies {
 		addrs = append(addrs, p.Redis)
-		for _, miss := range p.Misses {
-			if miss.DB == db {
-				scope.Missed = append(scope.Missed, string(miss.Key))
+		for _, u := range p.Prefixes {
+			for _, key := range [][]byte{u.Lowest, u.Highest, u.Missed} {
+				if u.DB == db && len(key) > 0 {
+					scope.Examples = append(scope.Examples, string(key))
+				}
 			}
 		}
 	}
@@ -81,7 +83,9 @@ func (r *Report) addSample(db int, s *redisimport.Sample) {
 			c.Names[d] = keys[:min(len(keys), redisimport.MaxListed)]
 		}
 	}
-	r.Data = append(r.Data, c)
+	if s.Keys > 0 {
+		r.Data = append(r.Data, c)
+	}
 	r.samples[db] = append(r.samples[db], s)
 	r.judge(db, s)
 }

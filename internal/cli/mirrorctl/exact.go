@@ -73,7 +73,7 @@ func (e exact) run(ctx context.Context) (redisimport.Report, error) {
 			return sum, fmt.Errorf("--exact cannot copy the key %.200q: %s", r.Reasons[0].Keys[0], r.Reasons[0].Reason)
 		}
 		if r.Kept > 0 {
-			return sum, fmt.Errorf("--exact would delete %d keys that Redis may have evicted or lost; import with --replace and switch without --exact, or %s", r.Kept, redisimport.Accept)
+			return sum, fmt.Errorf("--exact would delete %d keys that Redis may have evicted or lost; import with --replace and switch without --exact, or see docs/mirror.md", r.Kept)
 		}
 		e.keys[db] = r.Found
 		sum.Scanning += r.Scanning

@@ -18,8 +18,8 @@ const (
 	importAgain = "import with --replace, and if the difference returns, look for an instance that bypasses the proxies"
 	pruneThem   = "unless another application owns them, import with --replace --prune"
 	useExact    = "import with --replace, and if the difference returns, cover them with --exact"
-	keepLimitd  = "limitd has the better counts if Redis has evicted or lost them, so leave out --prune and --exact; " + redisimport.Accept
-	chooseStore = "an import keeps those of limitd; " + redisimport.Accept
+	keepLimitd  = "limitd has the better counts if Redis has evicted or lost them, and a switch without --exact keeps them"
+	chooseStore = `a forced switch to limitd keeps its values; to take those of Redis, see "After going back" in docs/mirror.md`
 )
 
 // findings describes each lasting difference. While Redis answers, the advice depends on survey.trustsRedis.
@@ -34,7 +34,7 @@ var findings = []struct {
 	{redisimport.NoTTLInRedis, "have no TTL in Redis, but one in limitd", importAgain, chooseStore},
 	{redisimport.RedisLacks, "are missing in Redis", pruneThem, keepLimitd},
 	{redisimport.Ahead, "have a higher count in limitd", useExact, keepLimitd},
-	{redisimport.OrphanInLimitd, "exist only in limitd, and have no TTL", pruneThem, "delete those that should have expired; " + keepLimitd},
+	{redisimport.OrphanInLimitd, "exist only in limitd, and have no TTL", pruneThem, "delete those that should have expired; a forced switch to limitd keeps the others"},
 	{redisimport.NoTTLInLimitd, "have no TTL in limitd, but one in Redis", "", ""},
 	{redisimport.Unlike, "have different values", useExact, chooseStore},
 }
@@ -62,7 +62,7 @@ func (r *Report) judge(db int, s *redisimport.Sample) {
 			unimported = append(unimported, keys...)
 		case r.survey.trustsRedis():
 			r.object(NeedsForce, "%s; %s", text, f.trusted)
-		case f.Difference == redisimport.RedisLacks: // the switch brings them back
+		case f.Difference == redisimport.RedisLacks, f.Difference == redisimport.Ahead: // the switch brings those counts back
 			r.object(Warning, "%s; %s", text, f.otherwise)
 		default:
 			r.object(NeedsForce, "%s; %s", text, f.otherwise)

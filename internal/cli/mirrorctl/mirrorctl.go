@@ -55,6 +55,7 @@ func (s *Stores) redisError(err error) error {
 type survey struct {
 	board.Orders // with the latest position that anyone knows
 	proxies      []board.Proxy
+	unwritable   error // why no proxy has reported, if Redis is the cause
 }
 
 // survey reads the board. Even after an error, the result has an ID.
@@ -79,7 +80,11 @@ func (s *Stores) checkedSurvey(ctx context.Context) (survey, error) {
 	if err := s.board.Check(ctx); err != nil {
 		return survey{}, s.redisError(cmp.Or(s.source.CheckScheme(ctx, err), err))
 	}
-	return s.survey(ctx)
+	v, err := s.survey(ctx)
+	if err == nil && len(v.proxies) == 0 {
+		v.unwritable = s.board.CheckWritable(ctx)
+	}
+	return v, err
 }
 
 // addLimitd adds limitd's copy of the switch to a survey.
@@ -105,7 +110,7 @@ func (v *survey) learn(other switches.Switch) {
 // trustsRedis reports whether Redis is right wherever the stores differ. Once limitd has answered, either can be.
 func (v *survey) trustsRedis() bool { return v.Number == 0 || v.Trusted }
 
-func (v *survey) isFinished() bool { return v.Limitd && len(v.proxies) == 0 }
+func (v *survey) isFinished() bool { return v.Limitd && len(v.proxies) == 0 && v.unwritable == nil }
 
 func (v *survey) nextNumber() int64 { return max(v.Number+1, v.Pause+1, v.Now.UnixMilli()) }
 

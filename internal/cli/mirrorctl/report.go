@@ -20,7 +20,7 @@ type Report struct {
 	Proxies    []board.Proxy        `json:"proxies"`
 	Rows       map[string]board.Row `json:"commands"` // summed over the proxies
 	Data       []Comparison         `json:"data"`
-	Misses     []board.Miss         `json:"misses"`
+	Prefixes   []board.Usage        `json:"prefixes"`
 	Objections []Objection          `json:"objections"`
 	Notes      []string             `json:"notes"`
 
@@ -74,18 +74,18 @@ func (s *Stores) status(ctx context.Context, exact []string) (*Report, error) {
 	r.checkFleet()
 	r.checkRows()
 	r.checkRefused()
-	s.checkData(ctx, r, exact, err == nil && len(r.Proxies) > 0)
+	s.checkData(ctx, r, exact, err == nil && (len(r.Proxies) > 0 || v.unwritable != nil))
 	return r, nil
 }
 
 // newReport sums what the proxies have reported.
 func newReport(v survey) *Report {
 	r := &Report{
-		Proxies: slices.Clone(v.proxies), Rows: map[string]board.Row{}, Data: []Comparison{}, Misses: []board.Miss{},
+		Proxies: slices.Clone(v.proxies), Rows: map[string]board.Row{}, Data: []Comparison{}, Prefixes: []board.Usage{},
 		Objections: []Objection{}, Notes: []string{}, survey: v, samples: map[int][]*redisimport.Sample{},
 	}
 	r.sumRows()
-	r.sumMisses()
+	r.sumPrefixes()
 	return r
 }
 
@@ -111,18 +111,17 @@ func (r *Report) checkFleet() {
 
 func (r *Report) throttles() bool { return r.Rows["CL.THROTTLE"].Total.Calls > 0 }
 
-// sumMisses moves the proxies' misses into the report's, without their keys.
-func (r *Report) sumMisses() {
+// sumPrefixes moves the proxies' prefixes into the report's, without their keys.
+func (r *Report) sumPrefixes() {
 	for i, p := range r.Proxies {
-		for _, miss := range p.Misses {
-			if at := slices.IndexFunc(r.Misses, func(m board.Miss) bool { return m.DB == miss.DB && m.Prefix == miss.Prefix }); at >= 0 {
-				r.Misses[at].Count += miss.Count
+		for _, u := range p.Prefixes {
+			if at := slices.IndexFunc(r.Prefixes, func(sum board.Usage) bool { return sum.DB == u.DB && sum.Prefix == u.Prefix }); at >= 0 {
+				r.Prefixes[at].Misses += u.Misses
 			} else {
-				miss.Key = nil
-				r.Misses = append(r.Misses, miss)
+				r.Prefixes = append(r.Prefixes, board.Usage{DB: u.DB, Prefix: u.Prefix, Misses: u.Misses})
 			}
 		}
-		r.Proxies[i].Misses = nil
+		r.Proxies[i].Prefixes = nil
 	}
 }
 
@@ -196,6 +195,10 @@ func (s *Stores) hasScript(ctx context.Context, store switches.Store, sha string
 }
 
 func (r *Report) checkProxies() {
+	if err := r.survey.unwritable; err != nil {
+		r.object(Blocks, "Redis refuses writes, so no proxy can report, and no switch works until it accepts them: %v", err)
+		return
+	}
 	if len(r.Proxies) == 0 {
 		r.object(Blocks, noProxies)
 		return

@@ -168,12 +168,12 @@ func mirrorSummary(r *mirrorctl.Report) string {
 		fmt.Fprintln(&out, note)
 	}
 	switch {
-	case r.Answering == switches.Limitd && len(r.Proxies) == 0:
+	case r.Answering == switches.Limitd && len(r.Proxies) == 0 && len(r.Objections) == 0:
 		out.WriteString("No proxy has reported for 10 s. If all run without --mirror, the move is finished. To begin another, see docs/mirror.md.\n")
 	case len(r.Objections) == 0:
 		fmt.Fprintf(&out, "Nothing speaks against a switch to %s.\n", r.Answering.Other())
 	case r.Answering == switches.Limitd:
-		out.WriteString("Against a switch to redis, which is still possible:\n")
+		out.WriteString("Against a switch to redis:\n")
 		for _, each := range r.Objections {
 			fmt.Fprintf(&out, "  %s\n", each.Text)
 		}

@@ -79,6 +79,18 @@ func differ(r, l state) Difference {
 	return differInExpiry(r, l)
 }
 
+// of corrects d for the keys in which Redisson and Spring Cloud Gateway store the units that remain.
+func (d Difference) of(key string) Difference {
+	remains := strings.HasSuffix(key, "}:value") || strings.HasSuffix(key, "}.tokens")
+	switch {
+	case remains && d == Ahead:
+		return Behind
+	case remains && d == Behind:
+		return Ahead
+	}
+	return d
+}
+
 // lasting returns d, unless it expires soon.
 func (d Difference) lasting(ttl time.Duration) Difference {
 	if ttl <= BriefFor {

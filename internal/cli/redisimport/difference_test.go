@@ -45,3 +45,11 @@ func TestDiffer(t *testing.T) {
 		}
 	}
 }
+
+func TestMoreRemainingUnitsAreALowerCount(t *testing.T) {
+	for key, want := range map[string]Difference{"{quota:ann}:value": Behind, "request_rate_limiter.{ann}.tokens": Behind, "quota:ann": Ahead} {
+		if got := differInText("0", "50").of(key); got != want {
+			t.Errorf("%s: got %q, want %q", key, got, want)
+		}
+	}
+}

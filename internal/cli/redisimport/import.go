@@ -47,7 +47,7 @@ type Options struct {
 	Progress func(*Report) // called after each batch, unless it is nil
 
 	// Protect is for a limitd that has answered in place of the source, which may have lost counts. Prune then deletes
-	// nothing if it would delete over 1% of the keys. Unless KeysOnly is set, a key is skipped if limitd may have its better count.
+	// nothing unless all such keys expire soon. Unless KeysOnly is set, a key is skipped if limitd may have its better count.
 	Protect bool
 
 	// Known, if set, replaces the scan of the source. These keys are copied, and the matching ones that limitd has.

@@ -146,7 +146,7 @@ func (p Pair) look(ctx context.Context, keys []string) (map[string]Difference, e
 	for i, key := range keys {
 		isNative := inRedis[i].kind == "" && !p.from.couldHave(inLimitd[i].kind)
 		if d := differ(inRedis[i], inLimitd[i]); d != "" && !isNative {
-			found[key] = d
+			found[key] = d.of(key)
 		}
 	}
 	return found, nil
@@ -179,11 +179,9 @@ func (p Pair) differences(ctx context.Context, keys []string, matters func(Diffe
 	return all, nil
 }
 
-// Accept says how an operator ends Options.Protect.
-const Accept = "if Redis is right, accept its counts with limitd mirror switch URL redis --force"
-
-// ReasonBetter is why Options.Protect skips a key.
-const ReasonBetter = "limitd has answered, and has a higher count or another value, which Redis may have lost; " + Accept
+// reasonBetter is why Options.Protect skips a key.
+const reasonBetter = "limitd has answered, and has a higher count or another value, which Redis may have lost; " +
+	`a switch without --exact keeps it, and "After going back" in docs/mirror.md says how to overwrite it`
 
 // skipBetter skips the keys of which limitd may have the better value.
 func (p Pair) skipBetter(ctx context.Context, entries []*entry) error {
@@ -194,7 +192,7 @@ func (p Pair) skipBetter(ctx context.Context, entries []*entry) error {
 	found, err := p.differences(ctx, keys, func(d Difference) bool { return d == Ahead || d == Unlike || d == NoTTLInRedis })
 	for _, e := range entries {
 		if found[e.key] != "" {
-			e.skip(ReasonBetter)
+			e.skip(reasonBetter)
 		}
 	}
 	return err

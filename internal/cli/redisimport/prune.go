@@ -13,7 +13,6 @@ import (
 // prune deletes from limitd the matching keys that the source lacks. Without Prune, it counts them.
 func (r *run) prune(ctx context.Context, sources []*reader) error {
 	var stale []string
-	lasting := 0
 	match := patterns(r.Match)
 	err := r.to.eachBatch(ctx, match.filter(), func(keys []string) error {
 		keys = slices.DeleteFunc(keys, func(key string) bool { return r.found[key] || !match.match(key) })
@@ -21,23 +20,23 @@ func (r *run) prune(ctx context.Context, sources []*reader) error {
 		if err != nil {
 			return err
 		}
-		return r.to.each(ctx, absent, func(e *entry) [][]any { return [][]any{{"TYPE", e.key}, {"PTTL", e.key}} }, func(e *entry, replies []*redis.Cmd) {
-			if kind, _ := replies[0].Text(); !sources[0].couldHave(kind) {
-				return
-			}
-			stale = append(stale, e.key)
-			if ms := integer(replies[1]); ms == -1 || ms > BriefFor.Milliseconds() {
-				lasting++
+		return r.to.each(ctx, absent, func(e *entry) [][]any { return [][]any{{"TYPE", e.key}} }, func(e *entry, replies []*redis.Cmd) {
+			if kind, _ := replies[0].Text(); sources[0].couldHave(kind) {
+				stale = append(stale, e.key)
 			}
 		})
 	})
+	var lasting map[string]Difference
+	if err == nil && r.Prune && r.Protect {
+		lasting, err = Pair{sources[0], r.to}.differences(ctx, stale, func(d Difference) bool { return d != Brief })
+	}
 	switch {
 	case err != nil:
 		return err
 	case !r.Prune:
 		r.report.Stale = len(stale)
-	case r.Protect && lasting > (r.report.Matched-r.report.Expired)/100:
-		r.report.Kept = len(stale)
+	case len(lasting) > 0:
+		r.report.Kept = len(lasting)
 	case r.DryRun:
 		r.report.Deleted = len(stale)
 	default:

@@ -32,7 +32,7 @@ type Scope struct {
 	Imported []string // patterns
 	Exact    []string // patterns that are left out, because the switch copies them
 	Used     bool     // clients have used the database
-	Missed   []string // keys that they have found in only one store
+	Examples []string // of their keys
 }
 
 // samples is a list in which a key belongs to the first that matches it.
@@ -91,8 +91,8 @@ func (p Pair) Compare(ctx context.Context, scope Scope) ([]*Sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	missed := slices.DeleteFunc(slices.Clone(scope.Missed), func(key string) bool { return isOwn(key) || all.of(key) != nil })
-	guessed, err := p.guessPatterns(ctx, others, missed)
+	examples := slices.DeleteFunc(slices.Clone(scope.Examples), func(key string) bool { return isOwn(key) || all.of(key) != nil })
+	guessed, err := p.guessPatterns(ctx, others, examples)
 	if err != nil {
 		return nil, err
 	}
@@ -129,9 +129,9 @@ func addByPrefix(groups map[string][]string, key string) {
 
 // guessPatterns returns patterns for what the clients use outside the imported ones. A key that both stores have was
 // written through the mirror, unlike those of a cache in Redis, or of another application in limitd.
-func (p Pair) guessPatterns(ctx context.Context, inLimitd map[string][]string, missed []string) (guessed []string, err error) {
+func (p Pair) guessPatterns(ctx context.Context, inLimitd map[string][]string, examples []string) (guessed []string, err error) {
 	used := map[string][]string{}
-	for _, key := range missed {
+	for _, key := range examples {
 		addByPrefix(used, key)
 	}
 	for _, keys := range inLimitd {

@@ -174,7 +174,7 @@ func (c *control) poll(ctx context.Context) error {
 	}
 	p.Unknown = c.m.scripts.unknown(p.Switch.Store())
 	p.Refused = c.m.stats.refusedNames()
-	p.Misses = c.m.stats.missed()
+	p.Prefixes = c.m.stats.usage()
 	p.Lost = c.m.stats.lost.Load()
 	p.Rows, p.Databases = c.m.stats.report(time.Now())
 	if err := b.Publish(ctx, p); err != nil {

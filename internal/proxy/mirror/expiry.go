@@ -2,27 +2,41 @@ package mirror
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// startsCounter reports whether a call has created a counter only in the second store. That happens if the key is
-// older than the mirror, or has expired between the two stores' calls. A client that sends EXPIRE only after the
+// newCounters returns the counters that a call seems to have created only in the second store. That happens if a key
+// is older than the mirror, or has expired between the two stores' calls. A client that sends EXPIRE only after the
 // first increment sends none then, and the counter would lock its user out for ever.
-func (c *call) startsCounter(second *summary) bool {
-	cmd, step := c.commands[0], 1.0
-	switch cmd.name {
-	case "INCR", "DECR":
-	case "INCRBY", "DECRBY", "INCRBYFLOAT", "HINCRBY", "HINCRBYFLOAT":
-		step, _ = strconv.ParseFloat(string(cmd.args[len(cmd.args)-1]), 64)
-	default:
-		return false
+func (c *call) newCounters(second *summary) (keys []string) {
+	if second == nil || second.Numbers == c.first.Numbers {
+		return nil
 	}
-	if strings.HasPrefix(cmd.name, "DECR") {
+	for _, cmd := range c.commands {
+		if step, counts := cmd.step(); counts && slices.Contains(second.Numbers[:second.count], step) {
+			keys = append(keys, string(cmd.args[1]))
+		}
+	}
+	return keys
+}
+
+// step returns what a command adds to a counter.
+func (c *command) step() (step float64, counts bool) {
+	switch c.name {
+	case "INCR", "DECR":
+		step = 1
+	case "INCRBY", "DECRBY", "INCRBYFLOAT", "HINCRBY", "HINCRBYFLOAT":
+		step, _ = strconv.ParseFloat(string(c.args[len(c.args)-1]), 64)
+	default:
+		return 0, false
+	}
+	if strings.HasPrefix(c.name, "DECR") {
 		step = -step
 	}
-	return second != nil && second.Numbers[0] == step && c.first.Numbers[0] != step
+	return step, true
 }
 
 // copyTTLs makes keys that lack a TTL in the second store expire when they do in the first. If that fails,

@@ -237,7 +237,7 @@ func TestCounterGetsItsTTLInTheSecondStore(t *testing.T) {
 			r := newRig(t)
 			r.switchTo(first)
 			r.connect(r.stores[first]).do("SET a 5 EX 7999; SET b 5 EX 7999; HSET h n 5; EXPIRE h 7999; SET permanent 5", "+OK; +OK; :1; :1; +OK")
-			r.connect(r.addr).do("INCR a; DECRBY b 2; HINCRBY h n 3; INCR permanent", ":6; :3; :8; :6")
+			r.connect(r.addr).do("INCR a; MULTI; DECRBY b 2; TTL b; EXEC; HINCRBY h n 3; INCR permanent", ":6; +OK; +Q; +Q; *2 :3; :8; :6")
 			r.inBoth("TTL a; TTL b; TTL h; TTL permanent", ":79; :79; :79; :-1")
 		})
 	}

@@ -225,9 +225,7 @@ func (q *queue) send(ctx context.Context, l *lane, calls []*call) {
 		n := min(len(c.commands), len(replies))
 		results[i] = q.result(l, c, replies[:n])
 		replies = replies[n:]
-		if c.startsCounter(results[i]) {
-			counters = append(counters, string(c.key()))
-		}
+		counters = append(counters, c.newCounters(results[i])...)
 	}
 	q.copyTTLs(ctx, l, counters) // before a pause can be confirmed
 	for i, c := range calls {

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	maxRows      = 64 // further commands share the row "others"
-	maxMisses    = 32 // prefixes; further ones share the empty prefix
-	maxMissedKey = 512
+	maxRows     = 64  // further commands share the row "others"
+	maxPrefixes = 32  // further ones share the empty prefix
+	maxExample  = 512 // bytes of a key
 	// The recent counts are those of the present period and the one before.
 	period = 30 * time.Second
 )
@@ -27,7 +27,7 @@ type stats struct {
 	rows      map[string]*row
 	databases map[int]bool
 	refused   map[string]bool // names of unsupported commands
-	misses    []board.Miss
+	prefixes  []board.Usage
 	lost      atomic.Int64 // see board.Proxy
 	total     board.Counts
 	began     time.Time // of the present period
@@ -52,8 +52,8 @@ func (s *stats) add(to route, c *call, second *summary) {
 	counts := r.compare(to.store, &c.first, second)
 	r.add(counts)
 	s.total.Add(counts)
-	if counts.Compared > 0 && c.first.found != second.found && c.key() != nil {
-		s.addMiss(to.db, c.key())
+	if key := c.key(); key != nil {
+		s.addKey(to.db, key, counts.Compared > 0 && c.first.found != second.found)
 	}
 }
 
@@ -74,27 +74,35 @@ func (r *row) add(counts board.Counts) {
 	}
 }
 
-func (s *stats) addMiss(db int, key []byte) {
-	key = bytes.Clone(key[:min(len(key), maxMissedKey)])
+func (s *stats) addKey(db int, key []byte, missed bool) {
+	key = key[:min(len(key), maxExample)]
 	prefix := board.Prefix(string(key))
 	find := func() int {
-		return slices.IndexFunc(s.misses, func(m board.Miss) bool { return m.DB == db && m.Prefix == prefix })
+		return slices.IndexFunc(s.prefixes, func(u board.Usage) bool { return u.DB == db && u.Prefix == prefix })
 	}
-	if find() < 0 && len(s.misses) >= maxMisses {
+	if find() < 0 && len(s.prefixes) >= maxPrefixes {
 		prefix = ""
 	}
 	if find() < 0 {
-		s.misses = append(s.misses, board.Miss{DB: db, Prefix: prefix})
+		s.prefixes = append(s.prefixes, board.Usage{DB: db, Prefix: prefix, Lowest: bytes.Clone(key)})
 	}
-	m := &s.misses[find()]
-	m.Count++
-	m.Key = key
+	u := &s.prefixes[find()]
+	if bytes.Compare(key, u.Lowest) < 0 {
+		u.Lowest = bytes.Clone(key)
+	}
+	if bytes.Compare(key, u.Highest) > 0 {
+		u.Highest = bytes.Clone(key)
+	}
+	if missed {
+		u.Misses++
+		u.Missed = bytes.Clone(key)
+	}
 }
 
-func (s *stats) missed() []board.Miss {
+func (s *stats) usage() []board.Usage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.misses)
+	return slices.Clone(s.prefixes)
 }
 
 // addFirst counts a command if the first store has refused it. It leaves out the errors that libraries expect

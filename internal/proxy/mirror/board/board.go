@@ -21,6 +21,7 @@ const (
 	switchKey  = "limitd:mirror:switch"
 	pauseKey   = "limitd:mirror:pause"
 	reloadKey  = "limitd:mirror:reload"
+	probeKey   = "limitd:mirror:probe"
 	proxiesKey = "limitd:mirror:proxies"
 
 	// Gone is how long a proxy may be silent before it no longer counts. It has emptied its queue by then.
@@ -152,6 +153,15 @@ func (b Board) Pause(ctx context.Context, number int64) error {
 // Reload asks the proxies to have their clients send unknown scripts.
 func (b Board) Reload(ctx context.Context) error {
 	return b.Redis.Set(ctx, reloadKey, time.Now().UnixNano(), ReloadFor).Err()
+}
+
+// CheckWritable returns an error if Redis would refuse the proxies' reports, because it is full or a replica.
+func (b Board) CheckWritable(ctx context.Context) error {
+	err := b.Redis.Set(ctx, probeKey, "", time.Millisecond).Err()
+	if redis.HasErrorPrefix(err, "NOPERM") { // the proxies may have another user
+		return nil
+	}
+	return err
 }
 
 // Publish stores a proxy's report.

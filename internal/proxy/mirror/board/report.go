@@ -24,16 +24,21 @@ type Proxy struct {
 	Unknown   []string       `json:"unknown_scripts"`
 	Refused   []string       `json:"refused,omitempty"` // the unsupported commands that its clients have sent
 	Rows      map[string]Row `json:"commands,omitempty"`
-	Misses    []Miss         `json:"misses,omitempty"`
+	Prefixes  []Usage        `json:"prefixes,omitempty"`
 	Lost      int64          `json:"lost,omitempty"` // commands that may have run in the first store, which gave no result
 }
 
-// Miss counts the commands that have found a value in only one store, for the keys with one [Prefix].
-type Miss struct {
+// Usage describes the calls on the keys with one [Prefix].
+type Usage struct {
 	DB     int    `json:"db"`
 	Prefix string `json:"prefix"`
-	Count  int64  `json:"count"`
-	Key    []byte `json:"key,omitempty"` // the last one, which may be a secret
+	Misses int64  `json:"misses"` // calls that have found a value in only one store
+
+	// The proxy does not know which patterns were imported, so it gives examples, which may be secrets.
+	// A pattern such as app:rl:* that matches the lowest and the highest key matches all.
+	Lowest  []byte `json:"lowest,omitempty"`
+	Highest []byte `json:"highest,omitempty"`
+	Missed  []byte `json:"missed,omitempty"` // the key of the last miss
 }
 
 var firstWord = regexp.MustCompile(`^[ -@{]{0,8}[a-zA-Z]{1,16}[[:punct:]]?`)
