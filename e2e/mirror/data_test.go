@@ -98,7 +98,7 @@ func TestAdviceFollowsTheData(t *testing.T) {
 	s.cluster.StartAll()
 	proxy = s.startProxy()
 
-	s.await(1, `a lower count or another expiry in limitd, such as "quota:1"; import with --replace`, status)
+	s.await(1, `a lower count or TTL in limitd, such as "quota:1"; import with --replace`, status)
 	s.says(2, toLimitd, "a lower count")
 	s.run(0, importQuotas+" --prune")
 	s.await(0, "", toLimitd)
@@ -111,23 +111,22 @@ func TestSwitchRepairsTTLs(t *testing.T) {
 	limitd := s.cluster.Leader().Client
 	const keys = 3 * redisimport.SampleSize
 	fill(t, s.redis.client, "quota:", keys, 5)
+	fill(t, s.redis.client, "lock:", 1, 1)
 	framework.WantReply(t, s.redis.client, "OK", "SET", "ban:ann", 1)
 	s.startProxy()
-	s.run(0, importQuotas+" --match ban:*")
+	s.run(0, importQuotas+" --match ban:* --match lock:*")
 	for i := 1; i <= 100; i++ {
 		framework.WantReply(t, limitd, "1", "PERSIST", fmt.Sprint("quota:", i))
-		framework.WantReply(t, limitd, "1", "INCR", fmt.Sprint("quota:expired", i))
 	}
-	framework.WantReply(t, limitd, "OK", "MSET", "ban:bob", 1, "foreign", 1)
-	s.says(2, toLimitd, `exist only in limitd, and have no TTL, such as "ban:bob"`)
+	framework.WantReply(t, limitd, "OK", "MSET", "lock:for-ever", 1, "foreign", 1)
+	s.says(2, toLimitd, `exist only in limitd, and have no TTL, such as "lock:for-ever"`)
 	s.await(0, "", toLimitd+" --force")
-	framework.WantReply(t, limitd, "[]", "KEYS", "quota:expired*")
 	for i := 1; i <= 100; i++ {
 		if ttl := limitd.TTL(t.Context(), fmt.Sprint("quota:", i)).Val(); ttl < 23*time.Hour {
 			t.Fatalf("quota:%d has the TTL %v", i, ttl)
 		}
 	}
-	framework.WantReply(t, limitd, "3", "EXISTS", "ban:ann", "ban:bob", "foreign")
+	framework.WantReply(t, limitd, "3", "EXISTS", "ban:ann", "lock:for-ever", "foreign")
 
 	framework.WantReply(t, limitd, "1", "EXPIRE", "ban:ann", 3600)
 	s.says(0, toRedis, `have no TTL in Redis, but one in limitd, such as "ban:ann"`)
@@ -195,6 +194,32 @@ func TestBypassOfAShortLimitShows(t *testing.T) {
 		framework.WantReply(t, s.redis.client, "OK", "SET", fmt.Sprint("quota:direct", i), 1, "EX", 60)
 	}
 	s.says(1, status, "5 of 100", "bypasses the proxies")
+}
+
+func TestBypassOfOneInstanceInTwelveShows(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	fill(t, s.startProxy().client, "quota:", 20, 88)
+	s.run(0, importQuotas)
+	s.await(0, "Nothing speaks against", status)
+	fill(t, s.redis.client, "quota:", 20, 96)
+	s.says(1, status, "20 of 20", "bypasses the proxies")
+}
+
+func TestEmptiedRedisIsNotTrusted(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	fill(t, s.redis.client, "quota:", 1, 1000)
+	proxy := s.startProxy()
+	s.await(0, "", toLimitd+" --exact quota:*")
+	s.cluster.Nodes[0].Kill()
+	proxy.Kill()
+	framework.WantReply(t, s.redis.client, "OK", "FLUSHALL")
+	s.startProxy()
+	s.run(0, toRedis)
+	fill(t, s.redis.client, "quota:", 1, 1)
+	s.cluster.StartAll()
+	s.says(2, importQuotas, "skipped 1 of 1")
 }
 
 func TestExactBesideAMillionKeys(t *testing.T) {

@@ -61,6 +61,9 @@ func TestRandomSteps(t *testing.T) {
 			w.startAfresh()
 			w.traffic(w.proxies...)
 			framework.Eventually(t, time.Minute, "a report that approves the way back", w.switchIfApproved)
+			if w.exactSwitches == 0 {
+				t.Error("--exact has never worked")
+			}
 			t.Logf("%d switches were approved and checked, and %d reports objected", w.approved, w.objected)
 		})
 	}
@@ -104,7 +107,7 @@ func (w *world) importKeys(db int, flags string) {
 	w.t.Log("import", db, flags)
 	before := w.counts(w.cluster.Leader().Client)
 	w.try(fmt.Sprintf("import redis URL/%d --replace %s", db, flags))
-	if lost := losses(before, w.counts(w.cluster.Leader().Client), false); w.answered && len(lost) > 0 {
+	if lost := losses(before, w.counts(w.cluster.Leader().Client), func(n int) int { return max(1, n/100) }); w.answered && len(lost) > 0 {
 		w.t.Fatalf("the import has lost %q", lost)
 	}
 }
@@ -119,7 +122,11 @@ func (w *world) switchIfApproved() bool {
 	}
 	want := w.counts(w.control)
 	exact := w.switchOver()
-	if lost := losses(want, w.counts(w.answering()), exact); len(lost) > 0 {
+	bound := func(n int) int { return max(1, n/10) }
+	if exact {
+		bound = func(int) int { return 0 }
+	}
+	if lost := losses(want, w.counts(w.answering()), bound); len(lost) > 0 {
 		w.t.Fatalf("the switch has lost %q, after this report:\n%s", lost, output)
 	}
 	w.eachKey(w.answering(), "[qlb][uol]*", func(c framework.Client, k key) {
@@ -136,15 +143,18 @@ func (w *world) switchOver() (exact bool) {
 	command := toLimitd
 	if w.onLimitd {
 		command = toRedis
-	} else if exact = w.random.IntN(3) == 0; exact {
+	} else if exact = w.exactSwitches == 0 || w.random.IntN(3) == 0; exact {
 		command += " --exact quota:* --exact lock:*"
 	}
 	w.t.Log(command)
 	if output, code := w.try(command); code != 0 {
-		if strings.Contains(output, "--exact") { // it has guards of its own
+		if strings.Contains(output, "--exact cannot copy the key") && w.answered { // limitd's count is slightly higher
 			command, exact = toLimitd, false
 		}
 		w.await(0, "", command)
+	}
+	if exact {
+		w.exactSwitches++
 	}
 	w.onLimitd = !w.onLimitd
 	w.answered = true
@@ -152,14 +162,10 @@ func (w *world) switchOver() (exact bool) {
 	return exact
 }
 
-// losses returns the keys that are gone, or whose count has fallen by more than both 1 and a tenth.
-func losses(want, got map[key]int, exact bool) (lost []string) {
+// losses returns the keys that are gone, or whose count has fallen by more than the bound.
+func losses(want, got map[key]int, bound func(count int) int) (lost []string) {
 	for k, n := range want {
-		bound := max(1, n/10)
-		if exact {
-			bound = 0
-		}
-		if got[k] == 0 || got[k] < n-bound {
+		if got[k] == 0 || got[k] < n-bound(n) {
 			lost = append(lost, fmt.Sprintf("%v: %d of %d", k, n-got[k], n))
 		}
 	}

@@ -35,6 +35,7 @@ type world struct {
 
 	onLimitd           bool
 	answered           bool // limitd has, since the operator last accepted the counts of Redis
+	exactSwitches      int
 	users              int
 	approved, objected int
 }
@@ -244,7 +245,7 @@ func (w *world) bypass() {
 func (w *world) loseExpire() {
 	w.t.Log("lose an EXPIRE")
 	w.second().Persist(w.t.Context(), fmt.Sprint("quota:", w.users-w.random.IntN(4)))
-	if !w.onLimitd {
+	if !w.onLimitd && w.random.IntN(2) == 0 {
 		framework.WantReply(w.t, w.second(), "", "INCR", "quota:expired")
 	}
 }

@@ -95,15 +95,11 @@ func (s *Stores) repairTTLs(ctx context.Context, r *Report, fence []any) (repair
 	for db, samples := range r.samples {
 		pair := redisimport.NewPair(redisimport.Options{Source: s.source, Target: s.limitd, Fence: fence}, db)
 		defer pair.Close()
-		n, err := pair.RepairTTLs(ctx, samples, r.deletesOrphans)
+		n, err := pair.RepairTTLs(ctx, samples)
 		if err != nil {
 			return 0, err
 		}
 		repaired += n
 	}
 	return repaired, nil
-}
-
-func (r *Report) deletesOrphans(s *redisimport.Sample) bool {
-	return s.OrphansHaveExpired() && !r.survey.Incomplete
 }

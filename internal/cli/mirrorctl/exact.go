@@ -56,7 +56,7 @@ func (s *Stores) newExact(ctx context.Context, v *survey, o Options) *exact {
 	return e
 }
 
-// run imports each database, and sums the reports. Copied includes the replaced keys.
+// run imports each database, and sums the reports. Copied includes the replaced keys. It notes the keys in e.keys.
 func (e exact) run(ctx context.Context) (redisimport.Report, error) {
 	defer debug.SetGCPercent(debug.SetGCPercent(copyGCPercent))
 	sum := redisimport.Report{Unmatched: slices.Clone(e.Match), Missed: map[string]int{}}

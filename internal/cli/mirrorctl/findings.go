@@ -11,15 +11,20 @@ import (
 	"limitd/internal/proxy/mirror/board"
 )
 
-// briefPercent is the share of keys that may have a redisimport.Brief difference.
-const briefPercent = 2
+// What a healthy mirror may have of the differences that are not findings.
+const (
+	briefPercent  = 2
+	slightPercent = 5
+	slightKeys    = 2
+)
 
 const (
 	importAgain = "import with --replace, and if the difference returns, look for an instance that bypasses the proxies"
 	pruneThem   = "unless another application owns them, import with --replace --prune"
 	useExact    = "import with --replace, and if the difference returns, cover them with --exact"
-	keepLimitd  = "limitd has the better counts if Redis has evicted or lost them, and a switch without --exact keeps them"
-	chooseStore = `a forced switch to limitd keeps its values; to take those of Redis, see "After going back" in docs/mirror.md`
+	keepLimitd  = "limitd has the better counts if Redis has lost them, and a switch without --exact keeps them; if they were reset, " + seeManual
+	chooseStore = "a forced switch to limitd keeps its values; to take those of Redis, " + seeManual
+	seeManual   = `see "After going back" in docs/mirror.md`
 )
 
 // findings describes each lasting difference. While Redis answers, the advice depends on survey.trustsRedis.
@@ -29,11 +34,11 @@ var findings = []struct {
 	trusted, otherwise string
 }{
 	{redisimport.LimitdLacks, "are missing in limitd", importAgain, importAgain},
-	{redisimport.Behind, "have a lower count or another expiry in limitd", importAgain, importAgain},
+	{redisimport.Behind, "have a lower count or TTL in limitd", importAgain, importAgain},
 	{redisimport.OrphanInRedis, "exist only in Redis, and have no TTL", importAgain, "delete those that should have expired, and import the others with --replace"},
 	{redisimport.NoTTLInRedis, "have no TTL in Redis, but one in limitd", importAgain, chooseStore},
 	{redisimport.RedisLacks, "are missing in Redis", pruneThem, keepLimitd},
-	{redisimport.Ahead, "have a higher count in limitd", useExact, keepLimitd},
+	{redisimport.Ahead, "have a higher count or TTL in limitd", useExact, keepLimitd},
 	{redisimport.OrphanInLimitd, "exist only in limitd, and have no TTL", pruneThem, "delete those that should have expired; a forced switch to limitd keeps the others"},
 	{redisimport.NoTTLInLimitd, "have no TTL in limitd, but one in Redis", "", ""},
 	{redisimport.Unlike, "have different values", useExact, chooseStore},
@@ -56,8 +61,6 @@ func (r *Report) judge(db int, s *redisimport.Sample) {
 			r.object(Warning, "%s", text)
 		case f.Difference == redisimport.NoTTLInLimitd:
 			r.Notes = append(r.Notes, "In "+text+". The switch gives them that TTL.")
-		case f.Difference == redisimport.OrphanInLimitd && r.deletesOrphans(s):
-			r.Notes = append(r.Notes, "In "+text+". The switch deletes them, because all such keys expire in Redis.")
 		case !s.Imported:
 			unimported = append(unimported, keys...)
 		case r.survey.trustsRedis():
@@ -71,6 +74,9 @@ func (r *Report) judge(db int, s *redisimport.Sample) {
 	if len(unimported) > 0 {
 		r.object(NeedsForce, "%s differ, and no import from this address covers them, such as %s; import those of the limiter, "+
 			"and keep sessions and caches off its connection", share(unimported), examples(unimported, false))
+	}
+	if slight := s.Found[redisimport.SlightlyBehind]; len(slight) > max(slightKeys, slightPercent*s.Keys/100) {
+		r.object(Warning, "%s have a slightly lower count in limitd; unless an import has just raced with their calls, look for an instance that bypasses the proxies", share(slight))
 	}
 	if brief := s.Found[redisimport.Brief]; 100*len(brief) > briefPercent*s.Keys {
 		r.object(Warning, "%s differ, but expire within 2 minutes; if that lasts, look for an instance that bypasses the proxies", share(brief))

@@ -148,6 +148,7 @@ func GuardImport(ctx context.Context, o *redisimport.Options) error {
 		return errLimitdAnswers
 	}
 	o.Fence = v.fence(v.Number, request.FenceRedis)
+	o.Mirrored = len(v.proxies) > 0
 	o.Protect = !v.trustsRedis()
 	return nil
 }

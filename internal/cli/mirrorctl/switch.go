@@ -191,9 +191,12 @@ func (s *Stores) ToRedis(ctx context.Context, force bool) (*Result, error) {
 	}
 	r := &Result{Answering: switches.Redis, Changed: v.Limitd, Proxies: len(v.proxies), Warnings: []string{}}
 	next := board.Position{ID: v.ID, Switch: switches.Switch{Number: v.nextNumber()}}
-	next.Incomplete = v.Incomplete && (v.Limitd || !force)
-	// An emptied Redis knows no switch. Only a running proxy shows that there has been none.
-	next.Trusted = !v.Limitd && (force || (v.trustsRedis() && len(v.proxies) > 0))
+	if accepts := force && !v.Limitd; accepts {
+		next.Trusted = true
+	} else {
+		next.Incomplete = v.Incomplete
+		next.Trusted = v.Trusted || s.hasNeverSwitched(ctx, v)
+	}
 	if v.Limitd && len(v.proxies) > 0 {
 		began := time.Now()
 		if err := s.pause(ctx, next.Number); err != nil {
@@ -208,7 +211,7 @@ func (s *Stores) ToRedis(ctx context.Context, force bool) (*Result, error) {
 	s.awaitFollowers(ctx, next.Number, r)
 	err = s.setInLimitd(ctx, next)
 	if err != nil {
-		r.warn("only Redis has recorded the switch, which is enough while it keeps its keys; run this again when limitd is back: %v", err)
+		r.warn("only Redis has recorded the switch, which is enough while it keeps its keys; run this again without --force when limitd is back: %v", err)
 	}
 	if next.Trusted && !v.trustsRedis() {
 		r.warn("the counts of Redis are accepted, so an import or --exact now overwrites and deletes those of limitd")
@@ -217,6 +220,15 @@ func (s *Stores) ToRedis(ctx context.Context, force bool) (*Result, error) {
 		s.warnOfLosses(ctx, v, err == nil, r)
 	}
 	return r, nil
+}
+
+// hasNeverSwitched needs limitd's word, because an emptied Redis knows of no switch either.
+func (s *Stores) hasNeverSwitched(ctx context.Context, v survey) bool {
+	if v.Number != 0 {
+		return false
+	}
+	err := s.addLimitd(ctx, &v)
+	return err == nil && v.Number == 0
 }
 
 // warnOfLosses says what the way back has lost. It comes after the switch, which must not wait for a scan.

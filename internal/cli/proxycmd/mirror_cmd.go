@@ -164,6 +164,11 @@ func mirrorSummary(r *mirrorctl.Report) string {
 			out.WriteString("\n")
 		}
 	}
+	for _, u := range r.Prefixes {
+		if u.Misses > 0 {
+			fmt.Fprintf(&out, "In database %d, %d calls on %q have found a value in only one store since the proxies started.\n", u.DB, u.Misses, u.Prefix+"*")
+		}
+	}
 	for _, note := range r.Notes {
 		fmt.Fprintln(&out, note)
 	}

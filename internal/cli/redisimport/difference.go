@@ -9,20 +9,25 @@ import (
 	"time"
 )
 
-// Difference says how a key clearly differs between the stores. It is empty if they agree.
+// Difference says how a key differs between the stores. It is empty if they agree.
 type Difference string
 
 const (
 	LimitdLacks Difference = "limitd_lacks"
 	RedisLacks  Difference = "redis_lacks"
-	Behind      Difference = "behind" // limitd has a lower count, or only another expiry
-	Ahead       Difference = "ahead"  // limitd has a higher count
+	Behind      Difference = "behind" // limitd has a lower count, or a shorter TTL
+	Ahead       Difference = "ahead"  // limitd has a higher count, or a longer TTL
 	Unlike      Difference = "unlike" // the values differ, and are no plain counts
 
 	NoTTLInLimitd  Difference = "no_ttl_in_limitd"
 	NoTTLInRedis   Difference = "no_ttl_in_redis"
 	OrphanInLimitd Difference = "orphan_in_limitd" // it has no TTL, and the other store lacks it
 	OrphanInRedis  Difference = "orphan_in_redis"
+
+	// These counts are over 1% apart, but within the tolerance. An import under traffic leaves a few. Many are a sign
+	// that one of many instances bypasses the proxies.
+	SlightlyBehind Difference = "slightly_behind"
+	SlightlyAhead  Difference = "slightly_ahead"
 
 	// Brief is any difference that expires within BriefFor. A call at the end of a window can fall into the next
 	// one in the second store, so a healthy mirror has a few.
@@ -34,8 +39,8 @@ const (
 	BriefFor = 2 * time.Minute
 
 	forever = time.Duration(math.MaxInt64)
-	// minTimestamp is below the seconds since 1970, and those since redis_rate's epoch in 2017.
-	minTimestamp = 1e8
+	// settled is the TTL below which a slight difference can come from the time between the two reads.
+	settled = 10 * time.Second
 )
 
 // state is what is compared of a key in one store.
@@ -63,12 +68,13 @@ func differ(r, l state) Difference {
 		return NoTTLInRedis
 	case l.ttl == forever && r.ttl != forever:
 		l.ttl = r.ttl
-		if d := differ(r, l); d != "" && d != Brief { // a TTL would not be enough
+		if d := differ(r, l); d.isClear() { // a TTL would not be enough
 			return d
 		}
 		return NoTTLInLimitd
 	}
-	switch d := differInValue(r, l); d {
+	d := differInValue(r, l)
+	switch d {
 	case Behind:
 		return d.lasting(r.ttl)
 	case Ahead:
@@ -76,17 +82,27 @@ func differ(r, l state) Difference {
 	case Unlike:
 		return d.lasting(max(r.ttl, l.ttl))
 	}
-	return differInExpiry(r, l)
+	if inExpiry := differInExpiry(r.ttl, l.ttl); inExpiry != "" {
+		if d == SlightlyBehind { // limitd has missed the first call, so its window has begun later
+			return Behind
+		}
+		return inExpiry
+	}
+	if r.ttl < settled || (d == SlightlyAhead && l.ttl <= BriefFor) {
+		return ""
+	}
+	return d
 }
+
+func (d Difference) isClear() bool { return d == Behind || d == Ahead || d == Unlike }
+
+var opposite = map[Difference]Difference{Ahead: Behind, Behind: Ahead, SlightlyAhead: SlightlyBehind, SlightlyBehind: SlightlyAhead}
 
 // of corrects d for the keys in which Redisson and Spring Cloud Gateway store the units that remain.
 func (d Difference) of(key string) Difference {
 	remains := strings.HasSuffix(key, "}:value") || strings.HasSuffix(key, "}.tokens")
-	switch {
-	case remains && d == Ahead:
-		return Behind
-	case remains && d == Behind:
-		return Ahead
+	if remains {
+		return cmp.Or(opposite[d], d)
 	}
 	return d
 }
@@ -113,7 +129,7 @@ func differInValue(r, l state) Difference {
 	// A hash is often a token bucket, in which a higher number means fewer calls.
 	a, b := hashKind.elements(r.items), hashKind.elements(l.items)
 	for field := range slices.Chunk(slices.Concat(r.items, l.items), 2) {
-		if differInText(cmp.Or(a[field[0]], "0").(string), cmp.Or(b[field[0]], "0").(string)) != "" {
+		if differInText(cmp.Or(a[field[0]], "0").(string), cmp.Or(b[field[0]], "0").(string)).isClear() {
 			return Unlike
 		}
 	}
@@ -134,22 +150,32 @@ func differInText(inRedis, inLimitd string) Difference {
 
 // differInCount allows for calls that are under way, or that have raced with an import.
 func differInCount(r, l float64) Difference {
-	switch {
-	case math.Abs(r-l) <= max(1, math.Abs(r)/10, math.Abs(l)/10):
-		return ""
-	case l > r:
-		return Ahead
+	size := max(math.Abs(r), math.Abs(l))
+	tolerance := max(1, size/10)
+	for perSecond := 1.0; perSecond <= 1e9; perSecond *= 1000 {
+		if year := 1970 + size/perSecond/(365*86400); year > 2025 && year < 2050 { // it seems to be a date
+			tolerance = BriefFor.Seconds() * perSecond
+		}
 	}
-	return Behind
+	switch {
+	case r-l > tolerance:
+		return Behind
+	case l-r > tolerance:
+		return Ahead
+	case r-l >= max(1, size/100):
+		return SlightlyBehind
+	case l-r > max(1, size/100):
+		return SlightlyAhead
+	}
+	return ""
 }
 
-// differInExpiry compares keys whose values are close. GCRA stores a time, and only its TTL shows how much is spent.
-func differInExpiry(r, l state) Difference {
-	if (r.ttl - l.ttl).Abs() <= max(BriefFor, r.ttl/10, l.ttl/10) {
+// differInExpiry compares the TTLs of keys whose values are close. For a lockout or GCRA, the TTL is the count.
+func differInExpiry(r, l time.Duration) Difference {
+	switch {
+	case (r - l).Abs() <= max(BriefFor, r/10, l/10):
 		return ""
-	}
-	value, _ := strconv.ParseFloat(strings.Join(r.items, " "), 64)
-	if value > minTimestamp && l.ttl > r.ttl {
+	case l > r:
 		return Ahead
 	}
 	return Behind

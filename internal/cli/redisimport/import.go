@@ -44,6 +44,7 @@ type Options struct {
 	Prune    bool     // delete the matching keys that the source lacks
 	KeysOnly bool     // leave out functions, the history and the search for missed and stale keys
 	DryRun   bool
+	Mirrored bool          // proxies mirror the source
 	Progress func(*Report) // called after each batch, unless it is nil
 
 	// Protect is for a limitd that has answered in place of the source, which may have lost counts. Prune then deletes
@@ -178,8 +179,8 @@ func (r *run) importAll(ctx context.Context) error {
 		}
 	}
 	if !r.DryRun && r.report.Matched > 0 && r.report.Unrecorded == nil {
-		// Under a mirror, which takes Replace, a pattern for lockouts must be compared even if nobody is locked out now.
-		used := slices.DeleteFunc(slices.Clone(r.Match), func(p string) bool { return !r.Replace && slices.Contains(r.unused, p) })
+		// The mirror must compare a pattern for lockouts even if nobody is locked out now.
+		used := slices.DeleteFunc(slices.Clone(r.Match), func(p string) bool { return !r.Mirrored && slices.Contains(r.unused, p) })
 		r.report.Unrecorded = r.earlier.record(ctx, used)
 	}
 	return nil

@@ -180,7 +180,7 @@ func (p Pair) differences(ctx context.Context, keys []string, matters func(Diffe
 }
 
 // reasonBetter is why Options.Protect skips a key.
-const reasonBetter = "limitd has answered, and has a higher count or another value, which Redis may have lost; " +
+const reasonBetter = "limitd has answered, and has a higher count, a longer TTL or another value, which Redis may have lost; " +
 	`a switch without --exact keeps it, and "After going back" in docs/mirror.md says how to overwrite it`
 
 // skipBetter skips the keys of which limitd may have the better value.
@@ -189,7 +189,8 @@ func (p Pair) skipBetter(ctx context.Context, entries []*entry) error {
 	for _, e := range pending(entries) {
 		keys = append(keys, e.key)
 	}
-	found, err := p.differences(ctx, keys, func(d Difference) bool { return d == Ahead || d == Unlike || d == NoTTLInRedis })
+	mayBeBetter := func(d Difference) bool { return d == Ahead || d == SlightlyAhead || d == Unlike || d == NoTTLInRedis }
+	found, err := p.differences(ctx, keys, mayBeBetter)
 	for _, e := range entries {
 		if found[e.key] != "" {
 			e.skip(reasonBetter)

@@ -8,15 +8,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// OrphansHaveExpired reports whether a key that has no TTL in limitd, and that Redis lacks, has expired there. It could
-// also be a permanent key that Redis has lost, or one of another application. Then other keys would show that.
-func (s *Sample) OrphansHaveExpired() bool {
-	return s.Imported && s.expiring && len(s.Found[RedisLacks]) <= s.Keys/100
-}
-
-// RepairTTLs gives the TTL of Redis to all keys of the samples' patterns that have none in limitd. If Redis lacks such a
-// key, it deletes that where expired says so. It returns the number of keys that it has changed.
-func (p Pair) RepairTTLs(ctx context.Context, list []*Sample, expired func(*Sample) bool) (repaired int, err error) {
+// RepairTTLs gives the TTL of Redis to all keys of the samples' patterns that have none in limitd. It returns their
+// number. A key that Redis lacks stays as it is, because it may be a permanent one that Redis has lost.
+func (p Pair) RepairTTLs(ctx context.Context, list []*Sample) (repaired int, err error) {
 	all := samples(list)
 	err = p.to.eachBatch(ctx, all.filter(), func(keys []string) error {
 		keys = slices.DeleteFunc(keys, func(key string) bool { return all.of(key) == nil })
@@ -36,7 +30,7 @@ func (p Pair) RepairTTLs(ctx context.Context, list []*Sample, expired func(*Samp
 		}
 		var broken []*entry
 		for i, ttl := range ttls {
-			if ttl != forever && (ttl >= 0 || expired(all.of(endless[i]))) {
+			if ttl != forever && ttl >= 0 {
 				broken = append(broken, &entry{key: endless[i], expires: time.Now().Add(ttl)})
 			}
 		}

@@ -23,7 +23,6 @@ type Sample struct {
 	Partial  bool // there are more
 	Found    map[Difference][]string
 
-	expiring          bool // Redis has such keys, and all have a TTL
 	inRedis, inLimitd []string
 }
 
@@ -111,7 +110,8 @@ func (p Pair) Compare(ctx context.Context, scope Scope) ([]*Sample, error) {
 		return nil, err
 	}
 	if blind && slices.ContainsFunc(exact, func(s *Sample) bool { return len(s.inRedis) > 0 }) {
-		all = all[:len(all)-1] // the switch is the import
+		// --exact takes the place of the import, and says which keys are the limiter's.
+		all = slices.DeleteFunc(all, func(s *Sample) bool { return !s.Imported && s.Pattern == "*" })
 	}
 	all = all[len(exact):]
 	return all, p.compareSamples(ctx, all)
@@ -174,11 +174,6 @@ func (p Pair) compareSamples(ctx context.Context, all samples) error {
 		own := slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.inRedis, s.inLimitd))))
 		s.Keys = len(own)
 		keys = append(keys, own...)
-		ttls, err := p.redis().ttls(ctx, s.inRedis)
-		if err != nil {
-			return err
-		}
-		s.expiring = len(ttls) > 0 && !slices.Contains(ttls, forever)
 	}
 	found, err := p.differences(ctx, keys, func(Difference) bool { return true })
 	for _, key := range keys {

@@ -10,7 +10,7 @@ import (
 )
 
 // tried are the commands of ofServer, besides WATCH, that applications depend on and that change nothing.
-var tried = words("TIME,INFO,ROLE,SCAN,KEYS,DBSIZE,RANDOMKEY,SCRIPT EXISTS,FUNCTION LIST")
+var tried = words("TIME,INFO,ROLE,SCAN,DBSIZE,RANDOMKEY,SCRIPT EXISTS,FUNCTION LIST")
 
 const (
 	maxWaitingTrials = 16

@@ -95,7 +95,7 @@ func (r runner) detect(name string) (string, error) {
 		return "", err
 	}
 	pkg := filepath.Join("limitd", d.Package)
-	compile := []string{"test", "-c", "-vet=off", "-tags=slow,shards"}
+	compile := []string{"test", "-c", "-vet=off", "-tags=slow,shards,mirror"}
 	patched := filepath.Join(r.dir, "patched.test")
 	if err := r.build(d, patched, pkg, compile...); err != nil {
 		return "", err
