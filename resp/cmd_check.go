@@ -63,8 +63,8 @@ func blocking(run func(c *client, dst []byte, args [][]byte) ([]byte, error), cm
 			return out
 		case !ok:
 			return redcon.AppendError(dst, refusal(err))
-		case triggersResend(failed.Status) && !c.batch.resendable():
-			return redcon.AppendError(dst, withoutResend(failed.Text))
+		case triggersResend(failed.Status):
+			return redcon.AppendError(dst, c.outageError(failed.Text, c.batch.resendable()))
 		}
 		return redcon.AppendError(dst, c.front.redirect(failed.Text))
 	}

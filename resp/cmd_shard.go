@@ -20,6 +20,8 @@ func shardCommand() *command {
 			summary: "Describes the cluster and its map, as JSON."}),
 		blocking(shardExport, &command{name: "rl.shard|export", arity: 4, needs: MayAdmin, flags: "admin", args: []argument{version, cursor},
 			summary: "Returns the next cursor, a number of moving keys, and their records."}),
+		blocking(shardProxies, &command{name: "rl.shard|proxies", arity: 2, needs: MayRead | MayAdmin, flags: "admin",
+			summary: "Lists the proxies that probe this node, as JSON."}),
 		step("set", limiter.CommandSetShard, 4, "Replaces a version of the map.", version, argument{name: "map", kind: "string"}),
 		step("disable", limiter.CommandDisableShard, 2, "Removes a map that has one shard."),
 		step("load", limiter.CommandLoadShard, -4, "Stores exported records in a new shard.", version, argument{name: "part", kind: "string", multiple: true}),

@@ -34,7 +34,7 @@ func (all topology) find(is func(member) bool) (member, *group) {
 
 func (c *client) topology(clusterID string) topology {
 	if c.front != nil {
-		return c.front.topology(c.srv.svc.Shard())
+		return c.front.topology(c.portState())
 	}
 	return topology{{fmt.Sprintf("%x", sha1.Sum([]byte(clusterID))), shards.All, masterFirst(c.srv.members(Cluster, c.laddr))}}
 }

@@ -264,8 +264,8 @@ func (r *renderer) appendFailure(out []byte, call *limiter.Call, skipped []pendi
 	if call.Op == limiter.Exec && call.Status == limiter.Conflict {
 		return r.c.p().nullArray(out)
 	}
-	if triggersResend(call.Status) && !r.resendable {
-		return redcon.AppendError(out, withoutResend(call.ErrorText()))
+	if triggersResend(call.Status) {
+		return redcon.AppendError(out, r.c.outageError(call.ErrorText(), r.resendable))
 	}
 	return redcon.AppendError(out, r.c.front.redirect(call.ErrorText()))
 }

@@ -1,6 +1,9 @@
 package resp
 
-import "limitd/limiter"
+import (
+	"limitd/internal/proxy/link"
+	"limitd/limiter"
+)
 
 // Some clients, such as go-redis, send a whole pipeline again when a reply begins with
 // TRYAGAIN, CLUSTERDOWN or LOADING. That would charge its other calls twice. These errors
@@ -41,6 +44,17 @@ func (b *batch) resendable() bool {
 
 func triggersResend(s limiter.Status) bool {
 	return s == limiter.TryAgain || s == limiter.ClusterDown || s == limiter.Loading
+}
+
+// outageError returns the client's form of an error for which triggersResend holds.
+func (c *client) outageError(text string, resendable bool) string {
+	switch {
+	case c.proxied.running && c.proxied.flags&link.SayBusy != 0:
+		return link.AsBusy(text)
+	case !resendable:
+		return withoutResend(text)
+	}
+	return text
 }
 
 // withoutResend replaces the prefix of an error that would make a client resend its pipeline.

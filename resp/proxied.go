@@ -20,6 +20,7 @@ import (
 // proxied is the state of a client while it runs a batch of the proxy.
 type proxied struct {
 	running   bool
+	flags     link.Flags
 	attempt   limiter.Attempt
 	waited    time.Duration // see link.Request
 	submitted bool          // the attempt has gone to the limiter
@@ -49,8 +50,8 @@ func proxyCommands() []*command {
 		{name: "rl.resume", since: "0.6.0", arity: 3, run: resume, settles: true, inMulti: barred, flags: flags,
 			args:    []argument{text("session"), text("queue")},
 			summary: "Restores the session of a client of limitd proxy."},
-		{name: "rl.link", since: "0.7.0", arity: 5, run: linkCommand, inMulti: barred, flags: flags + " fast no_auth",
-			args:    []argument{integer("version"), text("proxy"), text("roster"), text("front")},
+		{name: "rl.link", since: "0.7.0", arity: -5, run: linkCommand, inMulti: barred, flags: flags + " fast no_auth",
+			args:    []argument{integer("version"), text("proxy"), text("roster"), text("front"), {name: "traits", kind: "integer", optional: true}},
 			summary: "Lets the clients of limitd proxy share the connection, and tells it the node's role and cluster."},
 		{name: "rl.run", since: "0.7.0", arity: 4, run: refuseNested, inMulti: barred, flags: flags + " no_auth",
 			args:    []argument{text("heads"), text("commands"), integer("left")},
@@ -88,10 +89,13 @@ func (c *client) runRequest(q *link.Request) {
 
 // gatherRequest runs the commands of a batch, and may leave their calls gathered.
 func (c *client) gatherRequest(q *link.Request, inGroup bool) {
-	c.proxied = proxied{running: true, inGroup: inGroup, waited: q.Waited, attempt: limiter.Attempt{
+	c.proxied = proxied{running: true, flags: q.Flags, inGroup: inGroup, waited: q.Waited, attempt: limiter.Attempt{
 		Slot: q.Slot, Number: q.Number, Length: len(q.Commands), Again: q.Flags&link.Again != 0, Last: q.Flags&link.Last != 0,
 		Timeout: q.Timeout(),
 	}}
+	if q.Flags&link.StandIn != 0 {
+		c.s.repeat.cmd = nil // c.again would gather a call without asking turnsAway
+	}
 	c.batch.changed = q.Flags&link.Piped != 0
 	c.batch.loneExec = wire.IsLoneExec(q.Commands) && q.Flags&link.Piped == 0
 	c.proxied.taken, c.proxied.outcome = c.runCommands(q.Commands)
@@ -204,6 +208,8 @@ func (c *client) noteUnread(n int) {
 // runsAlone reports whether a command needs a batch of its own. It may say so of a command that does not.
 func (c *client) runsAlone(cmd *command, args [][]byte) bool {
 	switch {
+	case c.turnsAway(cmd):
+		return false
 	case c.tx.open && cmd.name == "exec":
 		return slices.ContainsFunc(c.tx.queue, func(q queued) bool { return q.cmd.ask == nil })
 	case c.tx.open && cmd.inMulti != immediate:

@@ -49,12 +49,20 @@ func (f *front) master(shard int) member {
 	return m
 }
 
-// topology lists the shards in the order of their slots. v is nil for an unsharded cluster.
-func (f *front) topology(v *limiter.Shard) (all topology) {
+// portState returns the map as seen from the port that the client uses. An unsharded cluster is a single shard.
+func (c *client) portState() shards.State {
 	state := shards.State{Map: shards.Map{Shards: []shards.Shard{{Slots: shards.All}}}}
-	if v != nil {
+	if v := c.srv.svc.Shard(); v != nil {
 		state = v.State
 	}
+	if shard, ok := c.standsInFor(); ok {
+		state.Self = shard
+	}
+	return state
+}
+
+// topology lists the shards in the order of their slots.
+func (f *front) topology(state shards.State) (all topology) {
 	for i, s := range state.Shards {
 		m := f.master(i)
 		m.self = i == state.Self

@@ -69,7 +69,7 @@ func probe(c *client, dst []byte, args [][]byte) []byte {
 	return c.srv.proxyStatus().Append(dst)
 }
 
-// linkCommand is RL.LINK version proxy roster front. A proxy with a later version gets the reply of this one.
+// linkCommand is RL.LINK version proxy roster front [traits]. A proxy with a later version gets the reply of this one.
 func linkCommand(c *client, dst []byte, args [][]byte) []byte {
 	if c.proxied.running || c.guest.Load() != nil {
 		return refuseNested(c, dst, args)
@@ -95,6 +95,7 @@ func linkCommand(c *client, dst []byte, args [][]byte) []byte {
 		}
 		c.mode = Cluster
 	}
+	proxy.noteProbe(c, version, args[5:])
 	if len(roster) > 0 {
 		proxy.keepOnly(func(g *guest) bool {
 			return roster.Has(g.id.Seat()) || c.stats.began-time.Duration(g.shown.used.Load()) < rosterGrace

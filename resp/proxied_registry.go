@@ -94,6 +94,7 @@ type proxyRecord struct {
 	mu     sync.Mutex
 	bySeat map[int]*guest
 	killed map[*guest]struct{}
+	probe  lastProbe
 }
 
 // connect counts a link of a proxy.

@@ -211,6 +211,8 @@ func (c *client) exec(args [][]byte) {
 	case !c.free && c.refused(cmd, args):
 	case c.subs.only && !cmd.pubsub && c.p() == 2:
 		c.reject(cmd, errSubscribed(cmd.name))
+	case c.proxied.running && c.turnsAway(cmd):
+		c.turnAway(cmd, args)
 	case c.tx.open && cmd.inMulti != immediate:
 		c.enqueue(cmd, args)
 	case cmd.ask != nil:

@@ -29,7 +29,8 @@ type address struct {
 	wake chan struct{}              // has explore look whether a dial is due
 
 	// These are guarded by nodes.mu.
-	listed bool // a target resolves to it now
+	target string // the last that has resolved to it
+	listed bool   // a target resolves to it now
 	dial   dialRecord
 	err    error // of that dial
 	last   *node // has answered the last such dial that succeeded; may be nil
@@ -54,6 +55,10 @@ func (ns *nodes) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ns.resolveNow:
+		case <-ns.retargetNow:
+			ns.loaded = time.Time{}
+			ns.pace.hurry()
+			ns.update(ns.resolve(ctx))
 		case <-ns.reloadNow:
 			ns.reloadAndRedial(ctx)
 		}
@@ -91,19 +96,22 @@ func (ns *nodes) reload() error {
 	return nil
 }
 
-// resolve returns the TLS settings for each address of each target.
-func (ns *nodes) resolve(ctx context.Context) map[string]*tls.Config {
+// resolve returns the target of each address, with its TLS settings. If several have the address, it takes the first.
+func (ns *nodes) resolve(ctx context.Context) map[string]client.Target {
 	failure := ns.reload()
-	found := map[string]*tls.Config{}
+	found, rank := map[string]client.Target{}, map[string]int{}
 	var mu sync.Mutex
 	var lookups sync.WaitGroup
-	for _, target := range ns.targets {
+	for i, target := range ns.targets {
 		lookups.Go(func() {
 			addrs, config, err := ns.lookup(ctx, target)
 			mu.Lock()
 			defer mu.Unlock()
 			for _, addr := range addrs {
-				found[addr] = config
+				if other, taken := rank[addr]; !taken || i < other {
+					found[addr] = client.Target{Host: target.Host, TLS: config}
+					rank[addr] = i
+				}
 			}
 			if err != nil {
 				failure = err
@@ -142,7 +150,7 @@ func (ns *nodes) lookup(ctx context.Context, target client.Target) (addrs []stri
 
 // update starts to explore the new addresses, and forgets those that are gone. An address is gone only
 // once its node is too, because a name can vanish before the node stops.
-func (ns *nodes) update(found map[string]*tls.Config) {
+func (ns *nodes) update(found map[string]client.Target) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	for addr, a := range ns.addresses {
@@ -156,13 +164,14 @@ func (ns *nodes) update(found map[string]*tls.Config) {
 			delete(ns.addresses, addr)
 		}
 	}
-	for addr, config := range found {
+	for addr, target := range found {
 		if a := ns.addresses[addr]; a != nil {
-			a.tls.Store(config)
+			a.target = target.Host
+			a.tls.Store(target.TLS)
 		} else if len(ns.addresses) < maxAddresses {
 			ctx, stop := context.WithCancel(ns.ctx)
-			a := &address{addr: addr, stop: stop, wake: make(chan struct{}, 1), listed: true, err: errNotProbed}
-			a.tls.Store(config)
+			a := &address{addr: addr, target: target.Host, stop: stop, wake: make(chan struct{}, 1), listed: true, err: errNotProbed}
+			a.tls.Store(target.TLS)
 			ns.addresses[addr] = a
 			go ns.explore(ctx, a)
 		}

@@ -72,6 +72,8 @@ type delivery struct {
 	lastTried *node         // is avoided in the next attempt
 	mayWait   bool          // a node has said that the batch needs a private connection
 
+	shownToStandIn bool // another shard has seen the batch
+
 	frozenBefore, frozen time.Duration // the freezes before the delivery, and during it
 	decidedBefore        uint64        // Proxy.decided before the delivery
 }
@@ -103,7 +105,10 @@ func (s *session) deliver() error {
 	lastFailures := 0
 	for pause := time.Duration(0); ; pause = min(max(2*pause, retryPause), retryPauseMax) {
 		now = time.Now()
-		v, last := s.awaitLeader(&d, now)
+		v, last, answered := s.awaitLeader(&d, now)
+		if answered {
+			return nil
+		}
 		to, err := s.choose(v, &d, now)
 		if err == nil {
 			err = s.attempt(&d, v, to, last)
@@ -172,8 +177,8 @@ func notRun(err error) bool {
 
 // awaitLeader waits until some node knows a leader, and returns the view. If there is no more time for
 // that, last is set: any node must then answer, with an error or as a policy's on_error says. In an outage
-// that has outlasted the timeout, that happens at once.
-func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last bool) {
+// that has outlasted the timeout, that happens at once. If a stand-in answers the batch meanwhile, answered is set.
+func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last, answered bool) {
 	for ; ; now = time.Now() {
 		d.skipFreezes(s.p.nodes, now)
 		v = s.p.nodes.view()
@@ -188,8 +193,16 @@ func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last bool) {
 		if left <= 0 && s.sawNoProgress(d) {
 			s.p.nodes.backdateOutage(d.deadline.Add(usualDetection - s.p.cfg.Timeout))
 		}
-		if len(v.led) > 0 || left <= 0 {
-			return v, left <= 0
+		last = left <= 0
+		if s.mayUseStandIn(v) && (last || !d.shownToStandIn) {
+			answered = s.askStandIn(d, last)
+			left = min(left, standInEvery)
+		}
+		if answered && last {
+			s.p.stats.timeouts.Add(1)
+		}
+		if len(v.led) > 0 || last || answered {
+			return v, last, answered
 		}
 		select {
 		case <-v.outdated:
@@ -299,16 +312,25 @@ func (s *session) nextCopy(d *delivery, to peer, last bool) link.Part {
 		if s.pipelineContinues(d.size) {
 			q.Flags |= link.Piped
 		}
+		if s.p.cfg.Sharded && to.extended {
+			q.Flags |= link.SayBusy
+		} else if s.p.cfg.Sharded {
+			q.Flags |= link.Piped // which gives BUSY too, with a longer text
+		}
 	}
 	q.Commands = s.in.buf[:d.size]
 	return link.Part{Request: q, ID: s.id, Token: s.token, Port: s.port, Login: s.state.login, Session: s.state.session, Queue: s.state.queue}
 }
 
+// isLarge reports whether a part needs a private connection.
+func isLarge(part *link.Part) bool {
+	return len(part.Queue) > maxSharedQueue || !new(link.Run).Fits(part)
+}
+
 // send sends a copy on the kind of connection that it needs.
 func (s *session) send(d *delivery, to peer, part *link.Part, deadline time.Time) (err error) {
-	large := len(part.Queue) > maxSharedQueue || !new(link.Run).Fits(part)
 	switch {
-	case large || !to.linked:
+	case isLarge(part) || !to.linked:
 		err = s.sendAttached(d, to, part, deadline)
 	case d.mayWait:
 		err = s.sendWaiting(d, to.node, part, deadline)

@@ -30,7 +30,9 @@ func (s *session) fail(cause error) {
 
 	// Some clients send a whole pipeline again after CLUSTERDOWN; see resp/pipeline_retry.go.
 	notCharged := "CLUSTERDOWN no node has answered the proxy; certainly not charged, retry shortly: " + cause.Error()
-	if s.pipelineContinues(s.in.whole) || s.doubt > 0 {
+	if s.p.cfg.Sharded {
+		notCharged = link.AsBusy(notCharged)
+	} else if s.pipelineContinues(s.in.whole) || s.doubt > 0 {
 		notCharged = "BUSY retry this command alone, because others in its pipeline may be charged: " + notCharged
 	}
 	awaitsClose := s.awaitsClose()
@@ -91,7 +93,7 @@ func (s *session) refuseWhileNoNodeIsUp(text string) {
 	defer context.AfterFunc(nodeUp, func() { s.conn.SetReadDeadline(time.Now()) })()
 	s.overdue.start(&s.p.nodes.pace, failedSweeps, failedSweeps)
 	defer s.overdue.stop()
-	for nodeUp.Err() == nil && s.in.err == nil && !s.awaitsClose() {
+	for nodeUp.Err() == nil && s.in.err == nil && !s.awaitsClose() && len(s.p.standIns()) == 0 {
 		s.p.nodes.pace.hurryForCall()
 		s.p.stats.unsent.Add(s.refuse(s.in.whole, text))
 		if s.awaitInput() != nil {

@@ -27,6 +27,7 @@ type input struct {
 	whole  int    // their sum
 	kind   uint64 // a hash of the names and scripts of the commands since the input was last empty
 	script bool   // one of those commands is SCRIPT
+	slots  bool   // one of them asks for the slots
 	err    error  // the parser has refused what follows them
 	filled bool   // the last read may have left input in the socket
 	parser wire.Parser
@@ -114,11 +115,15 @@ func (in *input) parse() {
 
 var hashSeed = maphash.MakeSeed()
 
-// noteKind adds a command to in.kind and in.script.
+// noteKind adds a command to in.kind, in.script and in.slots.
 func (in *input) noteKind(args [][]byte) {
 	if len(in.sizes) == 0 {
 		in.kind = 0
 		in.script = false
+		in.slots = false
+	}
+	if len(args) == 2 && wire.Is(args[0], "cluster") {
+		in.slots = in.slots || wire.Is(args[1], "slots") || wire.Is(args[1], "shards") || wire.Is(args[1], "nodes")
 	}
 	if len(args) == 3 && wire.Is(args[0], "script") {
 		in.script = true

@@ -49,6 +49,7 @@ type node struct {
 	// These are guarded by nodes.mu.
 	status   link.Status   // its last answer
 	err      error         // of the last probe; nil while the node is up
+	probed   time.Time     // when that probe was sent
 	heard    time.Time     // when the last probe that it has answered was sent
 	answered time.Time     // when that answer came
 	quickest time.Duration // of all its answers
@@ -80,20 +81,21 @@ func (n *node) tidy() {
 
 // nodes watches the nodes of the cluster.
 type nodes struct {
-	cfg        *Config
-	ctx        context.Context // of run
-	self       link.Proxy
-	seats      *seats
-	targets    []client.Target
-	loaded     time.Time // when targets were last read
-	reloadNow  chan struct{}
-	resolveNow chan struct{}
-	pace       pace
-	crowded    stamp // see warmConnections
-	names      resolve.Resolver
-	current    atomic.Pointer[view]
-	pulse      atomic.Pointer[pulse] // the latest; written under mu
-	poolStats  pool.Stats
+	cfg         *Config
+	ctx         context.Context // of run
+	self        link.Proxy
+	seats       *seats
+	targets     []client.Target
+	loaded      time.Time // when targets were last read
+	reloadNow   chan struct{}
+	resolveNow  chan struct{}
+	retargetNow chan struct{}
+	pace        pace
+	crowded     stamp // see warmConnections
+	names       resolve.Resolver
+	current     atomic.Pointer[view]
+	pulse       atomic.Pointer[pulse] // the latest; written under mu
+	poolStats   pool.Stats
 
 	redialEvery time.Duration
 
@@ -124,9 +126,12 @@ func newNodes(cfg *Config, targets []client.Target, seats *seats) *nodes {
 		addresses: map[string]*address{}, byKey: map[string]*node{}, reloadNow: make(chan struct{}, 1), resolveNow: make(chan struct{}, 1),
 	}
 	ns.pace.hurried = make(chan struct{}, 1)
+	ns.retargetNow = make(chan struct{}, 1)
 	rand.Read(ns.self.ID[:])
+	if cfg.Port != nil {
+		ns.self = cfg.Port.Self()
+	}
 	ns.redialed = time.Now().Add(-mathrand.N(redialEvery))
-	ns.self.Front = cfg.Front
 	ns.names = resolve.Resolver{Lookup: cfg.Lookup, Log: cfg.Log}
 	first := &view{outage: time.Now(), err: errNotProbed, outdated: make(chan struct{})}
 	first.nodeUp, ns.announceNode = context.WithCancel(context.Background())
@@ -233,8 +238,10 @@ func (ns *nodes) note(n *node, sent time.Time, mute time.Duration, status link.S
 		status, err = n.status, osutil.Cause(err)
 	} else if ns.isDeposed(status, sent) {
 		err = errDeposed
-	} else if ns.cfg.Admit != nil && (ns.history.serves(status.History) || !ns.history.served.Known()) {
-		err = ns.cfg.Admit(status)
+	} else if ns.cfg.Port != nil {
+		if refusal := ns.cfg.Port.Admit(n.via.Load().target, status, ns.history.served); refusal != nil {
+			err = notAdmitted{refusal}
+		}
 	}
 	healthChanged := fmt.Sprint(err) != fmt.Sprint(n.err)
 	if healthChanged && err != nil {
@@ -254,6 +261,7 @@ func (ns *nodes) note(n *node, sent time.Time, mute time.Duration, status link.S
 	}
 	n.mute = max(mute, n.shared.Overdue())
 	n.status, n.err = status, err
+	n.probed = sent
 	n.wasLed = n.wasLed || status.Role != link.Leaderless
 	if changed {
 		ns.publish()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/internal/base/osutil"
+	"limitd/internal/proxy/link"
 	"limitd/internal/proxy/pool"
 )
 
@@ -16,8 +17,8 @@ import (
 // Sweeps are rare while replies come or nobody calls. Whoever is kept waiting asks for the next one early.
 
 const (
-	quietSweeps   = 5 * time.Second        // between two sweeps that nobody has asked for
-	hurriedSweeps = 100 * time.Millisecond // the least time between two
+	quietSweeps   = link.ProbePeriod * 5 / 6 // between two sweeps that nobody has asked for, before the jitter
+	hurriedSweeps = 100 * time.Millisecond   // the least time between two
 
 	// overdueAfter is how long a batch takes before it asks for sweeps.
 	overdueAfter = 50 * time.Millisecond
@@ -114,7 +115,7 @@ func (s *session) refreshIfNeeded() {
 	ns := s.p.nodes
 	v := ns.view()
 	switch {
-	case ns.cfg.Front != nil: // the reply may name a shard whose port the proxy has yet to open
+	case ns.cfg.Port != nil: // the reply may name a shard whose port the proxy has yet to open
 		ns.refresh()
 	case v.leader != nil:
 	case len(v.led) == 0 && time.Now().After(s.beforeLastAttempts(v.outage.Add(ns.cfg.Timeout))): // the outage may be over
@@ -159,7 +160,8 @@ func (ns *nodes) sweptSince(t time.Time) bool {
 	for _, a := range ns.addresses {
 		heard := a.last.answers() && a.last.heard.After(t)
 		failed := a.err != nil && !ns.dialIsDue(a)
-		if !heard && !failed {
+		refused := a.last.isRefused() && a.last.probed.After(t)
+		if !heard && !failed && !refused {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/proxy/link"
 	"limitd/internal/testutil/nettest"
 	"limitd/resp"
 )
@@ -175,10 +176,19 @@ func TestReadinessCheckFindsTheLeader(t *testing.T) {
 	r.eventually("the proxy is ready", r.proxy.Ready)
 }
 
+// onlyPort is the port of an unsharded cluster.
+type onlyPort struct{ Port }
+
+func (onlyPort) Self() link.Proxy {
+	return link.Proxy{Front: func() string { return "127.0.0.1:6380" }}
+}
+func (onlyPort) Cluster() link.History                         { return link.History{} }
+func (onlyPort) Admit(string, link.Status, link.History) error { return nil }
+
 func TestClusterClientsCallFollowsAProbe(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, func(cfg *Config, _ *resp.Config) {
-		cfg.quiet, cfg.Front = time.Hour, func() string { return "127.0.0.1:6380" }
+		cfg.quiet, cfg.Port = time.Hour, onlyPort{}
 	})
 	r.awaitQuiet()
 	r.nodes[0].term.Store(7) // as a new shard map would

@@ -62,7 +62,7 @@ func (u *upstream) probe(self link.Proxy, roster link.Roster, silence time.Durat
 	}
 	request := []byte(link.Probe)
 	if u.greeting.Linked() {
-		request = link.AppendLink(nil, self, roster)
+		request = link.AppendLink(nil, self.For(u.greeting), roster)
 	}
 	u.asked = time.Now()
 	u.send(request, time.Now().Add(dialTimeout))

@@ -14,6 +14,7 @@
 //	nodes.go      keeps each node's status and pools
 //	probe.go      asks a node for its status
 //	history.go    chooses the cluster to serve, if several answer
+//	port.go       follows the shard map instead, if there is one
 //	view.go       publishes which nodes are up and which one leads
 //	freeze.go     notices that the process has not been running
 //	upstream.go   one connection to a node
@@ -24,6 +25,7 @@
 //	input.go      reads a client's commands
 //	session.go    answers a client, and keeps its state
 //	deliver.go    sends a batch until it is answered or the timeout is over
+//	standin.go    asks another shard while this one has no leader
 //	failure.go    answers with errors if no node does
 //	scripts.go    keeps the scripts that clients load in an outage
 //	group.go      sends batches on shared connections
@@ -61,7 +63,6 @@ import (
 	"limitd/internal/base/buffers"
 	"limitd/internal/base/socket"
 	"limitd/internal/client"
-	"limitd/internal/proxy/link"
 )
 
 // Config configures a proxy.
@@ -81,9 +82,11 @@ type Config struct {
 	// Watchful makes even an idle proxy probe ten times a second. The mirror's switch travels in the probes.
 	Watchful bool
 
-	// Package ports sets these two.
-	Front func() string           // see link.Proxy
-	Admit func(link.Status) error // returns why a node of the served history may not be used
+	// Port is set by package ports, and otherwise nil.
+	Port Port
+	// Sharded is --sharded, and needs Port. The proxy then serves no cluster without a map, lets other shards
+	// stand in, and reports an outage with BUSY.
+	Sharded bool
 
 	silence time.Duration // tests lengthen it, so that a busy machine gives no node up
 	quiet   time.Duration // tests lengthen quietSweeps, so that only calls cause sweeps

@@ -170,6 +170,7 @@ func (s *session) answerBatch() error {
 	if s.in.script {
 		r.Replies = s.p.scripts.answerLoads(s.in.buf[:r.Taken], r.Replies)
 	}
+	s.noteTraits()
 	s.keepState(r)
 	s.releasePrivate()
 	s.piped = len(s.in.buf) > r.Taken || s.in.filled

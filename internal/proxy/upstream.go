@@ -49,7 +49,7 @@ func dial(ctx context.Context, a *address, self link.Proxy, takeTurns bool) (*up
 	}
 	u.in = link.NewReader(u.conn)
 	if err == nil {
-		err = u.greet(link.AppendLink(nil, self, nil))
+		err = u.greet(link.AppendLink(nil, self.For(link.Status{}), nil))
 	}
 	if err == nil && u.greeting.Older {
 		err = u.greet([]byte(link.Probe))

@@ -20,6 +20,7 @@ type peer struct {
 	numbered bool   // it takes numbered batches
 	older    bool   // it takes no batches at all
 	refuses  bool   // the last new connection to its address has failed
+	extended bool   // see link.Status
 	switches string // see link.Status
 }
 
@@ -159,6 +160,7 @@ func (v *view) add(n *node, before *peer) {
 	st := n.status
 	p := peer{node: n, history: st.History, linked: st.Linked(), numbered: st.Numbered, older: st.Older, refuses: n.via.Load().err != nil}
 	p.switches = st.Switches
+	p.extended = st.Extended
 	v.term = max(v.term, st.Term)
 	switch {
 	case p.older:
@@ -200,17 +202,16 @@ func leadsRather(n *node, other, before *peer) bool {
 // chooseHistory updates ns.history, and returns the number of histories for which some node answers.
 // The clock of now stands still during a freeze.
 func (ns *nodes) chooseHistory(now time.Time, before int) int {
+	if ns.cfg.Port != nil {
+		if named := ns.cfg.Port.Cluster(); named.Known() {
+			return ns.followMap(named)
+		}
+	}
 	s, previous := ns.survey(), ns.history.served
 	if reason := ns.history.observe(now, s, ns.cfg.Timeout); reason != "" {
 		ns.cfg.Log.Warn("moved to another cluster", "cluster", ns.history.served.String(), "previous", previous.String(), "reason", reason)
 		for _, n := range ns.byKey {
 			n.dialed = time.Time{} // the previous cluster is reported only if an address leads to it again
-			if ns.cfg.Admit != nil && n.err == nil && ns.history.serves(n.status.History) {
-				// Admit was skipped while this node belonged to another cluster.
-				if n.err = ns.cfg.Admit(n.status); n.err != nil {
-					ns.cfg.Log.Warn("node is down", "node", n.addr(), "id", n.status.Node, "error", n.err)
-				}
-			}
 		}
 	}
 	if before == 0 && len(s.sightings) > 0 && !ns.history.served.Known() {

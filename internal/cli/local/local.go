@@ -140,7 +140,7 @@ func (l *local) run(ctx context.Context) error {
 	if err := l.awaitAll(ctx, signals); err != nil {
 		return errors.Join(err, l.stop(signals))
 	}
-	if err := errors.Join(l.startProxy(ctx), l.split(ctx)); err != nil {
+	if err := errors.Join(l.split(ctx), l.startProxy(ctx)); err != nil {
 		return errors.Join(err, l.stop(signals))
 	}
 	if l.running() == len(l.children) {

@@ -58,6 +58,7 @@ func (l *local) startProxy(ctx context.Context) error {
 		Serve(context.Context, net.Listener)
 	}
 	if l.Shards > 0 {
+		cfg.Sharded = true
 		p, err = ports.New(cfg, l.proxy.Addr().String())
 	} else {
 		p, err = proxy.New(cfg)

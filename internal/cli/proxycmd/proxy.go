@@ -76,6 +76,7 @@ stand for several nodes, up to 64 addresses in all. See docs/clients.md.`,
 	flags.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log: text or json")
 	flags.BoolVar(&f.extension, "lambda-extension", false, "run as an extension of AWS Lambda, and stop with its environment")
 	flags.BoolVar(&f.cluster, "cluster", false, "serve Redis Cluster clients, with a port for each shard from that of --listen upwards; --max-clients and --max-buffers apply to each")
+	flags.BoolVar(&f.cfg.Sharded, "sharded", false, "like --cluster, after limitd shard enable: never serve a cluster without a shard map, and keep clients working while a shard is down; give several shards in --addr")
 	flags.StringVar(&f.mirror, "mirror", "", "`URL` of a Redis that answers until limitd mirror switch, while limitd gets the same commands")
 	sourceFlags(cmd, &f.sourceFiles)
 	f.AddTLSFlags(cmd)
@@ -98,11 +99,14 @@ func (f *proxyFlags) check() error {
 		return fmt.Errorf("--max-buffers %.32q: expected a size of at least 4 times --max-request-bytes", f.maxBuffers)
 	case f.mirror == "" && f.sourceFiles != (redisimport.TLSFiles{}):
 		return errors.New("--source-cacert, --source-cert and --source-key need --mirror")
+	case f.mirror != "" && f.cfg.Sharded:
+		return errors.New("--mirror does not work with --sharded")
 	case f.logFormat != "text" && f.logFormat != "json":
 		return fmt.Errorf("--log-format %.32q: expected text or json", f.logFormat)
 	}
 	f.cfg.MaxRequestBytes, f.cfg.MaxBuffers = int(request), int64(buffers)
 	f.cfg.Targets = f.Targets
+	f.cluster = f.cluster || f.cfg.Sharded
 	targets, err := f.Targets()
 	for _, target := range targets {
 		if _, err := config.CheckAddress(target.Host); err != nil {

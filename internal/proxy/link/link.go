@@ -18,6 +18,7 @@ import (
 	"errors"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -39,9 +40,19 @@ const (
 	Last
 	// Piped says that the client's pipeline has further commands before or after the batch.
 	Piped
+	// SayBusy asks for the errors of an outage as [AsBusy] gives them.
+	SayBusy
+	// StandIn says that the batch is for another shard, which has no leader. Its number is that of the shard.
+	StandIn
 
-	allFlags = Again | Last | Piped
+	allFlags = Again | Last | Piped | SayBusy | StandIn
 )
+
+// AsBusy replaces the prefix of an error that cluster clients would retry for seconds.
+func AsBusy(text string) string {
+	_, rest, _ := strings.Cut(text, " ")
+	return "BUSY " + rest
+}
 
 // Request is RL.BATCH slot number flags waited commands [left].
 type Request struct {
@@ -99,7 +110,7 @@ func IsRequest(args [][]byte) bool {
 	return (len(args) == 6 || len(args) == 7) && wire.Is(args[0], "rl.batch")
 }
 
-var errRequest = errors.New("RL.BATCH takes a slot of 16 bytes, a number, flags from 0 to 7, the milliseconds waited, and commands")
+var errRequest = errors.New("RL.BATCH takes a slot of 16 bytes, a number, flags from 0 to 31, the milliseconds waited, and commands")
 
 // ParseRequest reads a command for which [IsRequest] holds. Commands aliases its argument.
 func ParseRequest(args [][]byte) (q Request, err error) {

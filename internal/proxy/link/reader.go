@@ -130,6 +130,7 @@ func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 		killed = append(killed, SessionID(ids.Number(1<<64-1)))
 	}
 	if fields > linkedFields {
+		s.Extended = true
 		s.Outage = time.Duration(r.number(':', 0, 1<<42)) * time.Millisecond
 		s.Proxies = int(r.number(':', 0, 1<<30))
 	}

@@ -3,6 +3,8 @@ package link
 import (
 	"encoding/binary"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -15,28 +17,69 @@ import (
 const Probe = "*1\r\n$8\r\nRL.PROBE\r\n"
 
 const (
-	// Version is the newest version of the protocol. It adds [Gauges] to FirstLinked.
+	// Version is the newest version of the protocol. It adds [Gauges], [Traits], [SayBusy] and [StandIn] to FirstLinked.
 	Version = 3
 	// FirstLinked is the first version that has RL.LINK.
 	FirstLinked = 2
 )
 
-// Proxy is what a proxy tells a node of itself.
+// ProcessBytes is how many bytes of the ID all ports of a proxy share. The last one keeps their sessions apart.
+const ProcessBytes = 15
+
+// Proxy is what a proxy tells a node of itself. The functions are nil unless it serves cluster clients.
 type Proxy struct {
-	ID    [16]byte
-	Front func() string // with --cluster, says where it listens; otherwise nil
+	ID     [16]byte
+	Front  func() string // says where it listens
+	Traits func() Traits
 }
 
-// AppendLink encodes RL.LINK version proxy roster front. The roster may be nil.
+// Traits are what limitd shard must know of a proxy. They cover all its ports, and are never cleared.
+type Traits uint8
+
+const (
+	Sharded       Traits = 1 << iota // it runs with --sharded
+	HadCalls                         // a leader has decided one of its batches
+	AskedForSlots                    // one of its clients has, and so is a cluster client
+)
+
+// For leaves out what a node is not known to accept.
+func (p Proxy) For(node Status) Proxy {
+	if !node.Extended {
+		p.Traits = nil
+	}
+	return p
+}
+
+// AppendLink encodes RL.LINK version proxy roster front [traits]. The roster may be nil.
 func AppendLink(dst []byte, proxy Proxy, roster Roster) []byte {
-	dst = append(dst, "*5\r\n$7\r\nRL.LINK\r\n"...)
+	arity, front := 5, ""
+	if proxy.Front != nil {
+		front = proxy.Front()
+	}
+	if proxy.Traits != nil {
+		arity++
+	}
+	dst = redcon.AppendBulkString(redcon.AppendArray(dst, arity), "RL.LINK")
 	dst = redcon.AppendBulkInt(dst, Version)
 	dst = redcon.AppendBulk(redcon.AppendBulk(dst, proxy.ID[:]), roster)
-	if proxy.Front == nil {
-		return redcon.AppendBulkString(dst, "")
+	dst = redcon.AppendBulkString(dst, front)
+	if proxy.Traits != nil {
+		dst = redcon.AppendBulkInt(dst, int64(proxy.Traits()))
 	}
-	return redcon.AppendBulkString(dst, proxy.Front())
+	return dst
 }
+
+// Listed is a proxy in the reply to RL.SHARD PROXIES.
+type Listed struct {
+	ID      string `json:"id"` // the same at all shards, from version 3
+	IP      string `json:"ip"`
+	Front   string `json:"front"` // its first port, or "" if it serves no cluster clients
+	Version int64  `json:"version"`
+	Traits  Traits `json:"traits"`
+}
+
+// ProbePeriod is the longest time between two probes of a proxy that runs.
+const ProbePeriod = 6 * time.Second
 
 // SessionID names a session within its proxy. Later sessions have higher IDs.
 type SessionID uint64
@@ -83,6 +126,13 @@ func (h History) Known() bool { return h.Cluster != "" }
 
 func (h History) String() string { return fmt.Sprintf("%s/%d", h.Cluster, h.Generation) }
 
+// ParseHistory undoes String.
+func ParseHistory(text string) History {
+	cluster, digits, _ := strings.Cut(text, "/")
+	generation, _ := strconv.ParseUint(digits, 10, 64)
+	return History{cluster, generation}
+}
+
 // Status is the reply to RL.LINK or RL.PROBE.
 type Status struct {
 	Role     Role
@@ -91,10 +141,11 @@ type Status struct {
 	Older    bool // the node is of a release that knows neither command
 
 	// Only RL.LINK gives these.
-	Process string // differs for each node, and for each of its starts
-	Node    string // the node's ID
-	History History
-	Source  string // the cluster from whose backup this one was restored, or ""
+	Extended bool   // the node knows version 3
+	Process  string // differs for each node, and for each of its starts
+	Node     string // the node's ID
+	History  History
+	Source   string // the cluster from whose backup this one was restored, or ""
 
 	Switches string        // the record of the mirror's switches, or ""
 	Shards   *shards.State // the last map that the connection has carried, or nil

@@ -1,50 +1,48 @@
-// Package ports is limitd proxy --cluster. It runs an ordinary proxy for each shard, on consecutive ports, and
-// learns of new shards from their probes. It routes nothing: the client does, and the nodes redirect it.
+// Package ports is limitd proxy --cluster and --sharded. It runs an ordinary proxy for each shard, on consecutive
+// ports. It routes nothing: the client does, and the nodes redirect it.
+//
+// The addresses of --addr are seeds, which may belong to any shards. The first port probes them until it knows their
+// shards. From then on, each port serves the cluster that the newest map names, whichever port has found that map.
 package ports
 
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 
 	"limitd/internal/base/shards"
-	"limitd/internal/client"
 	"limitd/internal/proxy"
 	"limitd/internal/proxy/link"
 )
 
 // Ports serves cluster clients.
 type Ports struct {
-	cfg      proxy.Config // with the targets of --addr, which lead to any one shard
+	cfg      proxy.Config // with the seeds as its targets
+	id       [link.ProcessBytes]byte
+	traits   atomic.Uint32 // a link.Traits
 	host     string
 	first    int
 	registry *prometheus.Registry
 	learnt   chan struct{}
 	running  sync.WaitGroup
+	open     [shards.MaxShards]atomic.Pointer[port] // only Serve writes them
 
 	mu     sync.Mutex
-	newest shards.Map  // zero until there are two shards, because a map with one can be removed again
-	seed   int         // the shard of --addr
-	open   []*port     // by shard
+	dir    directory
 	tried  int         // shards whose port it has opened, or tried to
 	others map[int]int // the port of each shard whose own was taken
-}
-
-type port struct {
-	*proxy.Proxy
-	addr  string // of its shard; "" for --addr
-	close func()
 }
 
 // New returns the ports from an address upwards.
@@ -57,61 +55,75 @@ func New(cfg proxy.Config, listen string) (*Ports, error) {
 	case host == "" || net.ParseIP(host).IsUnspecified():
 		return nil, errors.New("--cluster tells its clients the host of --listen, so give the name or address that they use")
 	}
-	return &Ports{cfg: cfg, host: host, first: first, others: map[int]int{}, registry: proxy.NewRegistry(), learnt: make(chan struct{}, 1)}, nil
+	ps := &Ports{cfg: cfg, host: host, first: first, others: map[int]int{}, registry: proxy.NewRegistry(), learnt: make(chan struct{}, 1)}
+	ps.dir = directory{sharded: cfg.Sharded, ledTo: map[string][]int{}}
+	rand.Read(ps.id[:])
+	if cfg.Sharded {
+		ps.traits.Store(uint32(link.Sharded))
+	}
+	return ps, nil
 }
 
 // Serve is [proxy.Proxy.Serve] with the listener of shard 0.
 func (ps *Ports) Serve(ctx context.Context, first net.Listener) {
 	defer ps.running.Wait()
 	logFailure := rate.Sometimes{Interval: 10 * time.Second}
-	for ctx.Err() == nil {
-		for shard, addr := range ps.addresses() {
-			if err := ps.keepOpen(ctx, shard, addr, first); err != nil {
-				logFailure.Do(func() { ps.cfg.Log.Error("cannot open a shard's port, so its keys fail", "shard", shard, "error", err) })
+	for news := false; ctx.Err() == nil; {
+		if err := ps.matchMap(ctx, first); err != nil {
+			logFailure.Do(func() { ps.cfg.Log.Error("cannot open a shard's port, so its keys fail", "error", err) })
+		}
+		if news {
+			for _, p := range ps.proxies() {
+				p.Retarget()
 			}
-			first = nil
-			ps.mu.Lock()
-			ps.tried = max(ps.tried, shard+1)
-			ps.mu.Unlock()
 		}
 		select {
 		case <-ctx.Done():
 		case <-ps.learnt:
+			news = true
 		case <-time.After(time.Second):
+			news = false
 		}
 	}
 }
 
-// addresses returns the port.addr that each shard should have.
-func (ps *Ports) addresses() []string {
+// wake has Serve pass news on to all ports.
+func (ps *Ports) wake() {
+	select {
+	case ps.learnt <- struct{}{}:
+	default:
+	}
+}
+
+// matchMap opens a port for each shard that has none, and closes that of a cancelled split.
+func (ps *Ports) matchMap(ctx context.Context, first net.Listener) (failure error) {
+	ps.mu.Lock()
+	count := max(1, len(ps.dir.newest.Shards))
+	ps.mu.Unlock()
+	for shard := range ps.open {
+		switch p := ps.open[shard].Load(); {
+		case p == nil && shard < count:
+			if err := ps.openPort(ctx, shard, first); err != nil {
+				failure = fmt.Errorf("shard %d: %w", shard, err)
+			}
+		case p != nil && shard >= count:
+			ps.open[shard].Swap(nil).close()
+		}
+		first = nil
+	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	all := make([]string, max(1, len(ps.newest.Shards)))
-	for i, s := range ps.newest.Shards {
-		if i != ps.seed {
-			all[i] = s.Addr
-		}
-	}
-	for len(ps.open) < len(all) {
-		ps.open = append(ps.open, nil)
-	}
-	return all
+	ps.tried = count
+	return failure
 }
 
-// keepOpen starts a shard's proxy, unless it runs with that address. ln may be nil.
-func (ps *Ports) keepOpen(ctx context.Context, shard int, addr string, ln net.Listener) error {
-	if old := ps.ports()[shard]; old != nil {
-		if old.addr == addr {
-			return nil
-		}
-		old.close()
-		ps.setPort(shard, nil)
-	}
+// openPort starts a shard's proxy. ln may be nil.
+func (ps *Ports) openPort(ctx context.Context, shard int, ln net.Listener) error {
+	added := &port{ps: ps, shard: shard}
 	cfg := ps.cfg
 	cfg.Log = cfg.Log.With("shard", shard)
-	cfg.Targets = func() ([]client.Target, error) { return ps.targets(addr) }
-	cfg.Front = ps.front
-	cfg.Admit = func(st link.Status) error { return ps.admit(shard, st) }
+	cfg.Targets = added.targets
+	cfg.Port = added
 	p, err := proxy.New(cfg)
 	if err == nil && ln == nil {
 		ln, err = ps.listen(shard)
@@ -123,10 +135,12 @@ func (ps *Ports) keepOpen(ctx context.Context, shard int, addr string, ln net.Li
 	labelled.MustRegister(metrics)
 	cfg.Log.Info("opened a shard's port", "listen", ln.Addr())
 	ps.running.Go(func() { p.Serve(ctx, ln) })
-	ps.setPort(shard, &port{p, addr, func() {
+	added.proxy = p
+	added.close = func() {
 		ln.Close()
 		labelled.Unregister(metrics)
-	}})
+	}
+	ps.open[shard].Store(added)
 	return nil
 }
 
@@ -162,75 +176,26 @@ func (ps *Ports) front() string {
 	return text
 }
 
-// targets returns a shard's addresses, with the TLS settings of --addr.
-func (ps *Ports) targets(addr string) (all []client.Target, err error) {
-	given, err := ps.cfg.Targets()
-	if err != nil || addr == "" {
-		return given, err
-	}
-	for host := range strings.SplitSeq(addr, ",") {
-		all = append(all, client.Target{Host: host, TLS: given[0].TLS})
-	}
-	return all, nil
-}
-
-// admit learns a node's map, and returns an error if the node may not serve a shard's port.
-func (ps *Ports) admit(shard int, st link.Status) error {
-	if !st.Linked() {
-		return errors.New("--cluster needs nodes of 0.7.0 or later")
-	}
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	if s := st.Shards; s != nil && len(s.Shards) > 1 {
-		if ps.newest.ID == "" {
-			ps.newest.ID = s.ID
-			ps.seed = s.Self
-		}
-		if s.ID == ps.newest.ID && s.Version > ps.newest.Version {
-			ps.newest = s.Map
-			select {
-			case ps.learnt <- struct{}{}:
-			default:
-			}
+// proxies returns those of the open ports.
+func (ps *Ports) proxies() (all []*proxy.Proxy) {
+	for shard := range ps.open {
+		if p := ps.open[shard].Load(); p != nil {
+			all = append(all, p.proxy)
 		}
 	}
-	switch {
-	case ps.newest.ID == "":
-	case ps.tried < len(ps.newest.Shards) && ps.newest.Step != shards.Planned: // the node might name a port that is taken
-		return errors.New("the proxy is opening the shards' ports")
-	case st.Shards == nil: // it would serve every key, and so would an empty node that starts a cluster
-		return errors.New("the node has no shard map; if that lasts, run limitd shard list")
-	case ps.newest.Find(st.History.String()) != shard:
-		return errors.New("the map names another cluster for this shard; if it has been restored or recovered, run limitd shard repair")
-	}
-	return nil
-}
-
-func (ps *Ports) setPort(shard int, p *port) {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	ps.open[shard] = p
-}
-
-// ports returns each shard's port, or nil where it could not be opened.
-func (ps *Ports) ports() []*port {
-	ps.mu.Lock()
-	defer ps.mu.Unlock()
-	return slices.Clone(ps.open)
+	return all
 }
 
 // Reload makes the proxies read their certificates now.
 func (ps *Ports) Reload() {
-	for _, p := range ps.ports() {
-		if p != nil {
-			p.Reload()
-		}
+	for _, p := range ps.proxies() {
+		p.Reload()
 	}
 }
 
 // Handler serves the health checks and the metrics. One shard without a quorum must not make the application unready.
 func (ps *Ports) Handler() http.Handler {
 	return proxy.Handler(ps.registry, func() bool {
-		return slices.ContainsFunc(ps.ports(), func(p *port) bool { return p != nil && p.Ready() })
+		return slices.ContainsFunc(ps.proxies(), (*proxy.Proxy).Ready)
 	})
 }
