@@ -69,7 +69,7 @@ func (l *Limiter) enterShard(c *Chunk) bool {
 			call.SetError(&c.Calls[i], errNotRouted)
 		}
 		return false
-	case c.Routed && a != nil && v.Arriving(v.Self):
+	case c.Routed && a != nil && v.Arriving(v.Self) && slices.ContainsFunc(c.Calls, v.Postpones):
 		began := l.clock.Now()
 		l.awaitShard(a.Timeout-afterMove, func(v *Shard) bool {
 			return !v.Arriving(v.Self) || l.looksAt() > v.Since+int64(longestMove)

@@ -130,7 +130,7 @@ func TestMixesAcrossASplit(t *testing.T) {
 
 func (p *shardPair) call(control *scripted, slot int, command []string, otherIsDown bool) {
 	owner := p.m.Owner(slot)
-	if p.m.Arriving(1 - owner) {
+	if p.m.Arriving(1-owner) && slot >= shards.Slots/2 {
 		p.want(1, "-BUSY", command...)
 	} else {
 		p.want(1-owner, fmt.Sprintf("-MOVED %d proxy:%d\r", slot, 7000+owner), command...)

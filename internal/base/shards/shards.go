@@ -121,6 +121,15 @@ func (m *Map) Arriving(shard int) bool {
 	return shard == m.Last() && (m.Step == Planned || m.Step == Moving)
 }
 
+// Awaited returns the slots that the arriving shard has, or is to get.
+func (m *Map) Awaited() Range {
+	if m.Step == Planned {
+		_, moving := m.Shards[m.Source].Slots.Halves()
+		return moving
+	}
+	return m.Shards[m.Last()].Slots
+}
+
 // Leaving reports whether a shard's keys are being copied.
 func (m *Map) Leaving(shard int) bool { return shard == m.Source && m.Step == Moving }
 

@@ -52,10 +52,28 @@ func (g *Guard) Continue(c *call.Call) error {
 	if err := g.check(c); err != nil {
 		return err
 	}
+	if g.awaitsKeys(c) {
+		return errMoving
+	}
 	if v := g.View; g.slot != noSlot && !v.Shards[v.Self].Slots.Has(g.slot) {
 		return call.Errorf(call.Invalid, MovedFormat, g.slot, v.Owner(g.slot))
 	}
 	return nil
+}
+
+// awaitsKeys reports whether a checked call needs keys that have yet to arrive. Those of other shards are redirected.
+func (g *Guard) awaitsKeys(c *call.Call) bool {
+	v := g.View
+	if !v.Arriving(v.Self) || administers(c) || isProbe(c) {
+		return false
+	}
+	return g.slot == noSlot || v.Awaited().Has(g.slot)
+}
+
+// Postpones reports whether a call cannot be decided until the keys have moved.
+func (v *View) Postpones(c call.Call) bool {
+	g := Guard{View: v}
+	return g.Begin(&c) == errMoving
 }
 
 func (g *Guard) check(c *call.Call) error {
@@ -67,8 +85,6 @@ func (g *Guard) check(c *call.Call) error {
 		return nil
 	case v.Stale:
 		return errStale
-	case v.Arriving(v.Self):
-		return errMoving
 	case v.Leaving(v.Self) && (c.Op == call.Flush || c.Op == call.FlushAll):
 		return errMoving
 	}
