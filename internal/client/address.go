@@ -28,6 +28,7 @@ type endpoint struct {
 	name                 string // that has resolved to host; the certificate must have it
 	db                   int
 	tls                  bool
+	ownName              bool // see Client
 }
 
 // parseAddresses reads a comma-separated list. Its errors quote nothing, because any
@@ -150,6 +151,7 @@ func (c Client) endpoints() ([]endpoint, error) {
 	given, err := passwordOrFile(c.Password, c.PasswordFile)
 	for i := 0; i < len(all) && err == nil; i++ {
 		e := &all[i]
+		e.ownName = c.OwnName
 		e.user = cmp.Or(c.User, e.user, os.Getenv(EnvUser))
 		e.password, err = passwordOrFile(cmp.Or(given, e.password, os.Getenv(EnvPassword)), os.Getenv(EnvPasswordFile))
 	}

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"limitd/internal/base/certs"
 	"limitd/internal/base/osutil"
 
 	"github.com/redis/go-redis/v9"
@@ -52,6 +53,7 @@ type Client struct {
 	TLS               bool   // implied by the fields below
 	CACert, Cert, Key string // PEM files
 	SNI               string // the name to verify, if it is not the address's
+	OwnName           bool   // the address's name is accepted besides SNI, as each shard may have its own
 
 	// AnyState uses the first node that answers, even without a leader, for a question about that node.
 	AnyState bool
@@ -99,6 +101,9 @@ func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error)
 	var secure *tls.Config
 	if e.tls {
 		secure = config.Clone()
+		if host, _, _ := net.SplitHostPort(e.host); e.ownName {
+			secure = certs.AlsoAccept(secure, cmp.Or(e.name, host))
+		}
 		secure.ServerName = cmp.Or(secure.ServerName, e.name)
 	}
 	conn, err := Dial(ctx, e.host, secure)

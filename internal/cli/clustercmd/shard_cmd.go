@@ -2,10 +2,14 @@ package clustercmd
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -21,7 +25,7 @@ func NewShard() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "shard", Short: "Divide the keys among several clusters", Args: cobra.NoArgs, RunE: cmdutil.ShowHelp,
 		Long: `Divide the keys among several clusters, when one leader is not enough. Applications then need a
-Redis Cluster client and limitd proxy --cluster. See docs/shards.md.`,
+Redis Cluster client and limitd proxy --sharded. See docs/shards.md.`,
 	}
 	c.AddFlags(cmd)
 	cmd.AddCommand(
@@ -50,7 +54,7 @@ func (c *remote) enableShards(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	return c.printChange(cmd, changed, "the cluster is a shard, and serves keys only through limitd proxy --cluster")
+	return c.printChange(cmd, changed, "the cluster is a shard, and serves keys only through limitd proxy --cluster or --sharded")
 }
 
 func (c *remote) disableShards(cmd *cobra.Command, _ []string) error {
@@ -71,6 +75,9 @@ func unfinishedSplit(m *shards.Map) string {
 		text += " Nobody serves the moving keys."
 	}
 	text += " Unless it is running, continue it:\n  " + shardctl.Continuation(m) + "\n"
+	if m.Step == shards.Planned {
+		text += "Or cancel it:\n  limitd shard split --addr " + m.Shards[m.Source].Addr + " --cancel\n"
+	}
 	if m.Arriving(m.Last()) {
 		text += "If the new nodes are gone, give others as --to, and add --lost " + m.Shards[m.Last()].Addr + "\n"
 	}
@@ -78,7 +85,8 @@ func unfinishedSplit(m *shards.Map) string {
 }
 
 func (c *remote) listShards(cmd *cobra.Command, _ []string) error {
-	m, rows, err := shardctl.Open(c.Client).List(cmd.Context())
+	all := shardctl.Open(c.Client)
+	m, rows, err := all.List(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -103,22 +111,72 @@ func (c *remote) listShards(cmd *cobra.Command, _ []string) error {
 		split = cmdutil.Object{{Name: "source", Value: m.Source}, {Name: "to", Value: m.Last()}, {Name: "step", Value: m.Step}}
 		out.WriteString("\n" + unfinishedSplit(&m))
 	}
-	err = c.Print(cmd, cmdutil.Object{{Name: "version", Value: m.Version}, {Name: "shards", Value: rows}, {Name: "split", Value: split}}, out.String())
+	lax := all.WithoutSharded(cmd.Context(), rows)
+	if len(lax) > 0 {
+		fmt.Fprintf(&out, "\nThese proxies lack --sharded, so after a restart they could count all keys in a shard that has come back empty: %v\n", lax)
+	}
+	err = c.Print(cmd, cmdutil.Object{
+		{Name: "version", Value: m.Version},
+		{Name: "shards", Value: rows},
+		{Name: "split", Value: split},
+		{Name: "proxies_without_sharded", Value: lax.Names()},
+	}, out.String())
 	if err == nil && !healthy {
 		return cmdutil.ErrDenied
 	}
 	return err
 }
 
+// runSplit runs a split until it ends or a signal stops it. Once keys are moving, that takes a second signal.
+func (c *remote) runSplit(ctx context.Context, s *shardctl.Split) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	signal.Ignore(syscall.SIGPIPE) // Ctrl-C also ends a program that reads the output, such as tee
+	defer close(signals)
+	defer signal.Stop(signals)
+	go func() {
+		if _, ok := <-signals; ok && !s.Interrupt(cancel) {
+			s.Progress("finishing the split, because the moving keys would stay down; interrupt again to stop anyway")
+			<-signals
+			cancel()
+		}
+	}()
+	err := s.Run(ctx, shardctl.Open(c.Client))
+	if err != nil && ctx.Err() != nil {
+		return errors.New("interrupted; limitd shard list shows how far the split has come")
+	}
+	return err
+}
+
+func (c *remote) cancelSplit(cmd *cobra.Command) error {
+	changed, err := shardctl.Open(c.Client).CancelSplit(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if !changed {
+		return c.printChange(cmd, false, "no split is planned")
+	}
+	return c.printChange(cmd, true, "the split is cancelled; stop its new nodes, and delete their data")
+}
+
 func newShardSplit(c *remote) *cobra.Command {
 	var s shardctl.Split
+	var cancel bool
 	cmd := &cobra.Command{
 		Use: "split --to ADDRESSES", Short: "Move half of a shard's slots to a new shard",
 		Long: `Move half of the slots of the shard at --addr to empty nodes that run with --discover. Calls on the
-moving keys wait while those are copied. If the command is interrupted, run it again at once.`,
+moving keys wait while those are copied.
+
+No key moves unless every proxy with calls has a cluster client, and every proxy reaches the new
+nodes. Once keys move, a first Ctrl-C lets the split finish. If it stops anyway, run it again at once.`,
 		Example: "  limitd shard split --addr a.internal --to b.internal",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if cancel {
+				return c.cancelSplit(cmd)
+			}
 			s.To, err = shardctl.Address(s.To)
 			if err == nil && s.Lost != "" {
 				s.Lost, err = shardctl.Address(s.Lost)
@@ -127,7 +185,7 @@ moving keys wait while those are copied. If the command is interrupted, run it a
 				return fmt.Errorf("--to or --lost: %w", err)
 			}
 			s.Progress = func(format string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) }
-			if err := s.Run(cmd.Context(), shardctl.Open(c.Client)); err != nil {
+			if err := c.runSplit(cmd.Context(), &s); err != nil {
 				fmt.Fprint(cmd.ErrOrStderr(), unfinishedSplit(&s.Map))
 				return err
 			}
@@ -145,6 +203,11 @@ moving keys wait while those are copied. If the command is interrupted, run it a
 	cmd.Flags().StringVar(&s.To, "to", "", "the name or the client `ADDRESSES` of the new nodes, as the proxies reach them")
 	cmd.Flags().StringVar(&s.Lost, "lost", "", "the --to `ADDRESSES` of an unfinished split whose new nodes are gone")
 	cmd.Flags().BoolVar(&s.AllowPause, "allow-pause", false, fmt.Sprint("go ahead even if the moving keys would pause for more than ", shardctl.MaxPause))
+	cmd.Flags().BoolVar(&s.Force, "force", false, "go ahead even if a proxy has had no cluster client, or has not reached the new nodes")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "take back a split that is only planned, and has moved no key")
+	for _, other := range []string{"to", "lost", "allow-pause", "force"} {
+		cmd.MarkFlagsMutuallyExclusive("cancel", other)
+	}
 	return cmd
 }
 

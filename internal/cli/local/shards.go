@@ -64,7 +64,7 @@ func (l *local) split(ctx context.Context) error {
 	}
 	for shard := max(1, m.Last()); err == nil && shard < l.Shards; shard++ { // the last split may be unfinished
 		largest := [maxShards]int{1: 0, 2: 0, 3: 1}[shard]
-		s := shardctl.Split{To: l.voters(shard), AllowPause: true, Progress: func(string, ...any) {}}
+		s := shardctl.Split{To: l.voters(shard), AllowPause: true, Force: true, Progress: func(string, ...any) {}}
 		err = s.Run(ctx, at(largest))
 	}
 	return err

@@ -42,6 +42,7 @@ const givenAddr = ""
 
 // Open returns the cluster without connecting to it.
 func Open(given client.Client) *Cluster {
+	given.OwnName = true
 	return &Cluster{given: given, opened: time.Now(), conns: map[string]*conn{}}
 }
 
@@ -159,6 +160,12 @@ func (c *Cluster) Enable(ctx context.Context, addr string) (bool, error) {
 
 // Disable undoes Enable, and reports whether the cluster was sharded.
 func (c *Cluster) Disable(ctx context.Context) (bool, error) {
+	if own, err := c.own(ctx); err == nil && own.State.Last() == 0 && own.State.Find(own.Cluster) == 0 {
+		proxies, _ := c.proxies(ctx, givenAddr) // nodes of an older release cannot tell
+		if strict := proxies.where(isSharded); len(strict) > 0 {
+			return false, fmt.Errorf("these proxies have --sharded, and would serve nothing; restart them with --cluster first: %v", strict)
+		}
+	}
 	reply, err := c.call(ctx, givenAddr, "RL.SHARD", "DISABLE")
 	return reply == int64(1), err
 }

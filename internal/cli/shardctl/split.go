@@ -5,15 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"limitd/internal/base/shards"
+	"limitd/internal/request"
 )
 
 const (
 	// MaxPause is the longest estimated pause that needs no consent. The proxy's default timeout covers it.
 	MaxPause = 2 * time.Second
-	// openPorts is how long the proxies get to open the new shard's port and connect to its nodes.
+	// openPorts is the least time that the proxies get to open the new shard's port and connect to its nodes.
 	openPorts = 1500 * time.Millisecond
 	// retryFor is how long a step of a split is repeated after errors that a failover can cause.
 	retryFor = 30 * time.Second
@@ -24,6 +26,7 @@ type Split struct {
 	To         string // the new nodes, as Address returns them
 	Lost       string // the new nodes of an unfinished split, which To replaces
 	AllowPause bool
+	Force      bool // skips the checks of the proxies
 	Progress   func(format string, args ...any)
 
 	// Run sets these.
@@ -33,6 +36,9 @@ type Split struct {
 
 	c      *Cluster
 	paused time.Time
+
+	mu         sync.Mutex
+	mustFinish bool // see Interrupt
 }
 
 // Run begins the split or continues it. Each step is a version of the map, which shard 0 accepts only as the
@@ -60,15 +66,24 @@ func (s *Split) Run(ctx context.Context, c *Cluster) error {
 	}
 }
 
+// committed returns the map of shard 0, which is the latest.
+func (c *Cluster) committed(ctx context.Context, own shards.Info) (shards.Map, error) {
+	first, err := c.shardInfo(ctx, &own.State.Map, 0)
+	if err != nil {
+		return shards.Map{}, err
+	}
+	if first.State == nil {
+		return shards.Map{}, errNotSharded
+	}
+	return first.State.Map, nil
+}
+
 func (s *Split) attempt(ctx context.Context, own shards.Info) error {
-	first, err := s.c.shardInfo(ctx, &own.State.Map, 0)
+	m, err := s.c.committed(ctx, own)
 	if err != nil {
 		return err
 	}
-	if first.State == nil {
-		return errNotSharded
-	}
-	s.Map = first.State.Map
+	s.Map = m
 	if s.Map.Find(own.Cluster) < 0 {
 		return errors.New("--addr: the current map does not name that cluster; see limitd shard list")
 	}
@@ -91,6 +106,11 @@ func (s *Split) attempt(ctx context.Context, own shards.Info) error {
 
 // commit has shard 0 store the next version.
 func (s *Split) commit(ctx context.Context, next shards.Map) error {
+	if next.Step != shards.Planned {
+		if err := s.refuseInterrupts(ctx); err != nil {
+			return err
+		}
+	}
 	err := s.c.set(ctx, &next, 0, s.Map.Version)
 	if err == nil {
 		s.Map = next
@@ -136,6 +156,9 @@ func (s *Split) begin(ctx context.Context, source int) error {
 		return fmt.Errorf("there are at most %d shards, and each needs a slot", shards.MaxShards)
 	}
 	if err := s.c.spread(ctx, *m); err != nil { // all shards must be up
+		return err
+	}
+	if err := s.checkClients(ctx, m.Shards[source].Addr); err != nil {
 		return err
 	}
 	next.Step, next.Source = shards.Planned, source
@@ -192,7 +215,18 @@ func (s *Split) handOver(ctx context.Context) error {
 		return err
 	}
 	time.Sleep(openPorts)
+	source := s.Map.Shards[s.Map.Source].Addr
+	if err := s.awaitProxies(ctx, source); err != nil {
+		return err
+	}
+	if err := s.checkClients(ctx, source); err != nil { // the split may have been planned long ago
+		return err
+	}
 	if _, err := s.c.shardInfo(ctx, &s.Map, s.Map.Last()); err != nil {
+		return err
+	}
+	// The new shard holds calls only for a while after it has got a map, and the wait may have used that up.
+	if err := s.c.set(ctx, &s.Map, s.Map.Last(), request.AnyEarlier); err != nil {
 		return err
 	}
 	next := s.Map.HandOver()
