@@ -11,6 +11,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/base/shards"
+	"limitd/internal/proxy/link"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 )
@@ -135,6 +136,8 @@ func (p *shardPair) call(control *scripted, slot int, command []string, otherIsD
 	} else {
 		p.want(1-owner, fmt.Sprintf("-MOVED %d proxy:%d\r", slot, 7000+owner), command...)
 	}
+	p.wantOfStandIn(owner, fmt.Sprintf("-MOVED %d proxy:%d\r", slot, 7000+owner), command)
+	p.wantOfStandIn(1-owner, "-BUSY no leader", command)
 	other := p.at[1-owner]
 	other.commit()
 	other.cluster.Down.Store(otherIsDown)
@@ -144,6 +147,44 @@ func (p *shardPair) call(control *scripted, slot int, command []string, otherIsD
 	} else {
 		p.want(owner, control.do(command...), command...)
 	}
+}
+
+// standIn has a shard run commands that have arrived on the port of the other.
+func (p *shardPair) standIn(shard int, flags link.Flags, commands []byte) link.Reply {
+	q := link.Request{Flags: link.StandIn | flags, Number: uint64(1 - shard), Commands: commands}
+	out, _ := p.at[shard].feed(q.Append(nil))
+	return readBatchReply(p.t, out)
+}
+
+// wantOfStandIn sends a command twice, because a repeat takes a shorter path.
+func (p *shardPair) wantOfStandIn(shard int, want string, command []string) {
+	p.t.Helper()
+	if command[0] == "EVAL" && command[2] == "0" { // only running the script would reveal its key
+		want = "-BUSY no leader"
+	}
+	got := p.standIn(shard, link.Last, slices.Repeat(commandBytes(command...), 2)).Replies
+	if strings.Count(string(got), want) != 2 {
+		p.t.Fatalf("shard %d stands in for %.80q: got %q, want %q", shard, command, got, want)
+	}
+}
+
+func TestStandInChangesNothing(t *testing.T) {
+	p := newShardPair(t, false, false)
+	p.set(p.m.HandOver())
+	p.at[0].run("SET b 1 -> OK")
+	for _, line := range []string{"FLUSHALL", "DBSIZE", "RL.SHARD DISABLE", "CLIENT KILL ID 1", "SUBSCRIBE x", "RL.TAKE a 1/1m WAIT 1s"} {
+		p.wantOfStandIn(0, "-BUSY no leader", strings.Fields(line))
+	}
+	if got := p.standIn(0, 0, commandBytes("INCR", "a")); got.Outcome != link.Undecided {
+		t.Errorf("before the last copy: %+v", got)
+	}
+	p.wantOfStandIn(0, "proxy:7001@7001 myself,master", []string{"CLUSTER", "NODES"})
+
+	p.at[0].run("MULTI -> OK ; INCR b -> QUEUED")
+	p.wantOfStandIn(0, "-MOVED", []string{"INCR", "b"})
+	p.at[0].run("EXEC -> EXECABORT * ; MULTI -> OK ; INCR b -> QUEUED")
+	p.standIn(0, link.Last, commandBytes("EXEC"))
+	p.at[0].run("GET b -> 1")
 }
 
 // The key "a" moves, and "b" and "c" stay.

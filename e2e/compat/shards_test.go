@@ -63,7 +63,7 @@ func TestReleaseShardsSurviveRollingUpgrade(t *testing.T) {
 		framework.MustRun(t, ".", rel.bin, "shard", "enable", "--addr", fixture.Addresses(first.Nodes...))
 		second := split(t, rel.bin, first)
 
-		proxies := []proxy{startProxy(t, rel.bin, first, "--cluster"), startProxy(t, framework.Binary, first, "--cluster")}
+		proxies := []proxy{startProxy(t, rel.bin, first, "--cluster"), startProxy(t, framework.Binary, first, "--cluster"), startProxy(t, framework.Binary, first, "--sharded")}
 		wantOwners := func(owners ...int) {
 			t.Helper()
 			for _, p := range proxies {
@@ -84,7 +84,7 @@ func TestReleaseShardsSurviveRollingUpgrade(t *testing.T) {
 			client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{framework.Addr(p.port)}, ReadTimeout: time.Minute})
 			t.Cleanup(func() { client.Close() })
 			for _, tag := range quarterTags {
-				key := fmt.Sprint(tag, p.Name)
+				key := fmt.Sprint(tag, p.port)
 				counters.Start(key, func(n int64) error {
 					time.Sleep(10 * time.Millisecond)
 					got, err := client.FCall(t.Context(), "visits_add", []string{key}).Int64()

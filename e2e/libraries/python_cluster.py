@@ -50,4 +50,4 @@ for line in sys.stdin:
     try:
         print(uses[name](key), flush=True)
     except Exception as err:
-        print("error", repr(err), flush=True)
+        print("error", type(err).__name__, repr(str(err)), flush=True)

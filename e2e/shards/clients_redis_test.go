@@ -64,3 +64,32 @@ func TestClientsFailLikewiseOnRedisCluster(t *testing.T) {
 	old.await("CLIENT", "PAUSE", 2000, "WRITE")
 	wantError(glide, "multi", staying, "timed out")
 }
+
+// This is the control for TestClientsStartBesideADeadShard, and the source of what docs/clients-reference.md says of Redis.
+func TestClientsBesideADeadMasterOfRedisCluster(t *testing.T) {
+	var all []redisMaster
+	for i, slots := range [][2]int{{0, 8191}, {8192, 12287}, {12288, 16383}} {
+		all = append(all, startRedisMaster(t))
+		all[i].await("CONFIG", "SET", "cluster-require-full-coverage", "no", "cluster-node-timeout", 2000)
+		all[i].await("CLUSTER", "ADDSLOTSRANGE", slots[0], slots[1])
+		all[i].await("CLUSTER", "MEET", "127.0.0.1", all[0].port, all[0].bus)
+	}
+	awaitInfo := func(masters []redisMaster, line string) {
+		for _, m := range masters {
+			framework.Eventually(t, time.Minute, line, func() bool {
+				info := m.client.ClusterInfo(t.Context()).Val()
+				return strings.Contains(info, line) && strings.Contains(info, "cluster_state:ok")
+			})
+		}
+	}
+	awaitInfo(all, "cluster_slots_ok:16384")
+	all[0].Kill()
+	awaitInfo(all[1:], "cluster_slots_fail:8192")
+	for _, client := range outageClients {
+		t.Run(client, func(t *testing.T) {
+			if got := startDriver(t, client, all[1].port).Ask("multi", "hit", tags[2]+client); got != "1" {
+				t.Errorf("with the address of a healthy master: %s", got)
+			}
+		})
+	}
+}

@@ -112,20 +112,12 @@ func TestRestoreUnderAnotherName(t *testing.T) {
 	r.fails(r.repair(a, "--moved", "3="+d.addr), "no shard 3")
 	b.killAll()
 	r.succeeds(r.repair(a, "--moved", "1="+d.addr))
-	// A call that the proxy takes before it has the new address waits for its whole timeout, which is minutes here.
-	framework.Eventually(t, time.Minute, "the proxy uses the new address", func() bool {
-		return r.patient[1].WithTimeout(time.Second).Ping(t.Context()).Err() == nil
-	})
 	r.checkThree([]*shard{a, d, c})
 
 	r.restore(b, r.backUp(a))
 	a.killAll()
 	r.succeeds(r.repair(c, "--shards", "3", "--moved", "0="+b.addr))
 	r.shards = []*shard{b, d, c}
-	p := r.startProxy("--timeout", patience.String()) // the --addr of the others leads nowhere now
-	r.patient = p.dialPorts()
-	r.hasty = r.patient
-	r.ballast.r = p.patientClient()
 	r.checkThree(r.shards)
 }
 
@@ -150,7 +142,7 @@ func TestRecoverDuringASplit(t *testing.T) {
 	r.checkSettled(r.shards, 0, 0, 1, 1)
 }
 
-// A cluster without a map would count every key from zero, so it gets no call, even as the proxy moves to it.
+// A cluster without a map would count every key from zero, so it gets no call, even if every address leads to it.
 func TestEmptyClusterTakesAShardsName(t *testing.T) {
 	s := startSite(t)
 	s.enable()
@@ -162,11 +154,10 @@ func TestEmptyClusterTakesAShardsName(t *testing.T) {
 	s.run("cluster", "init", "--addr", b.addr)
 	waiting := make(chan error)
 	go func() { waiting <- port.Incr(t.Context(), tags[3]).Err() }()
-	p.AwaitLog("moved to another cluster")
 	if err := <-waiting; err == nil {
 		t.Error("the empty cluster has counted a call")
 	}
-	if !regexp.MustCompile(`(?s:moved to another cluster.*)node is down.*no shard map`).MatchString(p.Out.String()) {
+	if !regexp.MustCompile(`node is down.*no shard map`).MatchString(p.Out.String()) {
 		t.Error("the proxy does not say why it refuses the nodes")
 	}
 }

@@ -135,7 +135,7 @@ func (r *rig) fails(command *framework.Process, text string) {
 	}
 }
 
-// awaitPorts waits until the proxies reach some shards. They take seconds to accept another cluster at the same addresses.
+// awaitPorts waits until the proxies reach some shards.
 func (r *rig) awaitPorts(count int) {
 	r.t.Helper()
 	for _, port := range slices.Concat(r.patient[:count], r.hasty[:count]) {

@@ -30,6 +30,7 @@ type site struct {
 	shards []*shard // in the order of their start
 	flags  []string // of every node
 	caFile string
+	ca     *testcert.Cert
 	cert   *testcert.Cert
 	secure *tls.Config
 }
@@ -57,7 +58,7 @@ func newSite(t *testing.T, flags ...string) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &site{t: t, caFile: ca.CertFile, cert: cert, secure: &tls.Config{RootCAs: pool, ServerName: "127.0.0.1"}}
+	s := &site{t: t, ca: ca, caFile: ca.CertFile, cert: cert, secure: &tls.Config{RootCAs: pool, ServerName: "127.0.0.1"}}
 	s.flags = append(flags, "--tls-cert", cert.CertFile, "--tls-key", cert.KeyFile, "--requirepass-file", framework.TempFile(t, "password", password))
 	return s
 }

@@ -69,7 +69,7 @@ func (c *Cluster) proxies(ctx context.Context, addr string) (Proxies, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	lists, errs := make([][]link.Listed, len(nodes)), make([]error, len(nodes))
 	var asking sync.WaitGroup
