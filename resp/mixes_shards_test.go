@@ -131,7 +131,7 @@ func TestMixesAcrossASplit(t *testing.T) {
 
 func (p *shardPair) call(control *scripted, slot int, command []string, otherIsDown bool) {
 	owner := p.m.Owner(slot)
-	if p.m.Arriving(1-owner) && slot >= shards.Slots/2 {
+	if p.m.Arriving(1-owner) && (slot >= shards.Slots/2 || hidesKey(command)) {
 		p.want(1, "-BUSY", command...)
 	} else {
 		p.want(1-owner, fmt.Sprintf("-MOVED %d proxy:%d\r", slot, 7000+owner), command...)
@@ -149,6 +149,9 @@ func (p *shardPair) call(control *scripted, slot int, command []string, otherIsD
 	}
 }
 
+// hidesKey reports whether only running a command would reveal its key.
+func hidesKey(command []string) bool { return command[0] == "EVAL" && command[2] == "0" }
+
 // standIn has a shard run commands that have arrived on the port of the other.
 func (p *shardPair) standIn(shard int, flags link.Flags, commands []byte) link.Reply {
 	q := link.Request{Flags: link.StandIn | flags, Number: uint64(1 - shard), Commands: commands}
@@ -159,7 +162,7 @@ func (p *shardPair) standIn(shard int, flags link.Flags, commands []byte) link.R
 // wantOfStandIn sends a command twice, because a repeat takes a shorter path.
 func (p *shardPair) wantOfStandIn(shard int, want string, command []string) {
 	p.t.Helper()
-	if command[0] == "EVAL" && command[2] == "0" { // only running the script would reveal its key
+	if hidesKey(command) {
 		want = "-BUSY no leader"
 	}
 	got := p.standIn(shard, link.Last, slices.Repeat(commandBytes(command...), 2)).Replies
@@ -171,6 +174,7 @@ func (p *shardPair) wantOfStandIn(shard int, want string, command []string) {
 func TestStandInChangesNothing(t *testing.T) {
 	p := newShardPair(t, false, false)
 	p.set(p.m.HandOver())
+	p.at[0].mode = Cluster
 	p.at[0].run("SET b 1 -> OK")
 	for _, line := range []string{"FLUSHALL", "DBSIZE", "RL.SHARD DISABLE", "CLIENT KILL ID 1", "SUBSCRIBE x", "RL.TAKE a 1/1m WAIT 1s"} {
 		p.wantOfStandIn(0, "-BUSY no leader", strings.Fields(line))

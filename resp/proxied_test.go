@@ -25,7 +25,7 @@ func TestBatchRefusesBadArguments(t *testing.T) {
 	s := newSession(t, Config{})
 	for _, args := range [][]string{
 		{"short", "1", "0", "0", "PING\r\n"}, {testSlot, "-1", "0", "0", "PING\r\n"}, {testSlot, "x", "0", "0", "PING\r\n"},
-		{testSlot, "1", "8", "0", "PING\r\n"}, {testSlot, "1", "0", "-1", "PING\r\n"}, {testSlot, "1", "0", "0", ""},
+		{testSlot, "1", "32", "0", "PING\r\n"}, {testSlot, "1", "0", "-1", "PING\r\n"}, {testSlot, "1", "0", "0", ""},
 	} {
 		if got := s.do(append([]string{"RL.BATCH"}, args...)...); !strings.HasPrefix(got, "-ERR RL.BATCH takes a slot") {
 			t.Errorf("%q: %q", args, got)

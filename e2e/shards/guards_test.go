@@ -86,7 +86,11 @@ func TestSplitWaitsForTheProxies(t *testing.T) {
 	s.run("shard", "list", "--addr", a.addr)
 	counters.AwaitProgress()
 	s.run("shard", "split", "--addr", a.addr, "--to", trusted.addr, "--allow-pause")
-	counters.AwaitProgress()
+	trusted.awaitHealthy()
+	for _, sh := range []*shard{a, trusted} { // the other shard stands in during each election
+		sh.killLeader()
+		counters.AwaitProgress()
+	}
 }
 
 func TestShardHasItsOwnNameOrThatOfSNI(t *testing.T) {
