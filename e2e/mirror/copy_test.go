@@ -87,3 +87,18 @@ func TestSwitchPassesASilentFirstNode(t *testing.T) {
 	awaitAnswering(t, "limitd", proxy)
 	framework.WantReply(t, proxy.client, "[1 2]", "MGET", "imported", "exact")
 }
+
+func TestImportBringsNoDeletedKeyBack(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	fill(t, s.redis.client, "quota:", 2, 5)
+	s.startProxy()
+	relayed := *s
+	relayed.nodes = framework.StartRelay(t, s.nodes, nil, func(sent string) {
+		if strings.Contains(sent, "FENCE") {
+			s.redis.client.Del(t.Context(), "quota:1")
+		}
+	})
+	relayed.run(0, importQuotas)
+	framework.WantReply(t, s.cluster.Leader().Client, "[quota:2]", "KEYS", "quota:*")
+}

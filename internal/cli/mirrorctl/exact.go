@@ -41,7 +41,7 @@ type exact struct {
 // one may not have had a call since the proxies started.
 func (s *Stores) newExact(ctx context.Context, v *survey, o Options) *exact {
 	e := &exact{board: s.board, keys: map[int]map[string]bool{}}
-	e.Options = redisimport.Options{Source: s.source, Target: s.limitd, Match: o.Exact, Cell: o.Cell, Replace: true, Protect: !v.trustsRedis()}
+	e.Options = redisimport.Options{Source: s.source, Target: s.limitd, Match: o.Exact, Cell: o.Cell, Replace: true, Mirrored: true, Protect: !v.trustsRedis()}
 	if len(o.Exact) == 0 {
 		return e
 	}
@@ -73,7 +73,7 @@ func (e exact) run(ctx context.Context) (redisimport.Report, error) {
 			return sum, fmt.Errorf("--exact cannot copy the key %.200q: %s", r.Reasons[0].Keys[0], r.Reasons[0].Reason)
 		}
 		if r.Kept > 0 {
-			return sum, fmt.Errorf("--exact would delete %d keys that Redis may have evicted or lost; import with --replace and switch without --exact, or see docs/mirror.md", r.Kept)
+			return sum, fmt.Errorf("--exact would delete %d keys that Redis may have evicted or lost; import with --replace and switch without --exact, or %s", r.Kept, seeManual)
 		}
 		e.keys[db] = r.Found
 		sum.Scanning += r.Scanning

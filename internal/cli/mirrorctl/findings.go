@@ -15,7 +15,7 @@ import (
 const (
 	briefPercent  = 2
 	slightPercent = 5
-	slightKeys    = 2
+	fewKeys       = 2
 )
 
 const (
@@ -41,7 +41,7 @@ var findings = []struct {
 	{redisimport.Ahead, "have a higher count or TTL in limitd", useExact, keepLimitd},
 	{redisimport.OrphanInLimitd, "exist only in limitd, and have no TTL", pruneThem, "delete those that should have expired; a forced switch to limitd keeps the others"},
 	{redisimport.NoTTLInLimitd, "have no TTL in limitd, but one in Redis", "", ""},
-	{redisimport.Unlike, "have different values", useExact, chooseStore},
+	{redisimport.Unlike, "have different values or TTLs", useExact, chooseStore},
 }
 
 // judge adds the objections that follow from a sample.
@@ -75,10 +75,10 @@ func (r *Report) judge(db int, s *redisimport.Sample) {
 		r.object(NeedsForce, "%s differ, and no import from this address covers them, such as %s; import those of the limiter, "+
 			"and keep sessions and caches off its connection", share(unimported), examples(unimported, false))
 	}
-	if slight := s.Found[redisimport.SlightlyBehind]; len(slight) > max(slightKeys, slightPercent*s.Keys/100) {
+	if slight := s.Found[redisimport.SlightlyBehind]; len(slight) > max(fewKeys, slightPercent*s.Keys/100) {
 		r.object(Warning, "%s have a slightly lower count in limitd; unless an import has just raced with their calls, look for an instance that bypasses the proxies", share(slight))
 	}
-	if brief := s.Found[redisimport.Brief]; 100*len(brief) > briefPercent*s.Keys {
+	if brief := s.Found[redisimport.Brief]; len(brief) > max(fewKeys, briefPercent*s.Keys/100) {
 		r.object(Warning, "%s differ, but expire within 2 minutes; if that lasts, look for an instance that bypasses the proxies", share(brief))
 	}
 }

@@ -17,7 +17,7 @@ const (
 	RedisLacks  Difference = "redis_lacks"
 	Behind      Difference = "behind" // limitd has a lower count, or a shorter TTL
 	Ahead       Difference = "ahead"  // limitd has a higher count, or a longer TTL
-	Unlike      Difference = "unlike" // the values differ, and are no plain counts
+	Unlike      Difference = "unlike" // the values differ, and neither is clearly the higher count
 
 	NoTTLInLimitd  Difference = "no_ttl_in_limitd"
 	NoTTLInRedis   Difference = "no_ttl_in_redis"
@@ -73,19 +73,24 @@ func differ(r, l state) Difference {
 		}
 		return NoTTLInLimitd
 	}
-	d := differInValue(r, l)
-	switch d {
-	case Behind:
-		return d.lasting(r.ttl)
-	case Ahead:
-		return d.lasting(l.ttl)
-	case Unlike:
+	return differInBoth(r, l)
+}
+
+// differInBoth weighs the values and the TTLs of a key that both stores have.
+func differInBoth(r, l state) Difference {
+	d, inExpiry := differInValue(r, l), differInExpiry(r.ttl, l.ttl)
+	// A store that has missed the first calls has a lower count, and a window that ends later. If it ends
+	// much later, that store may instead have a lockout that the other lacks.
+	muchLater := inExpiry != "" && max(r.ttl, l.ttl)/2 > min(r.ttl, l.ttl)
+	isLower := d == Behind || d == SlightlyBehind
+	switch {
+	case muchLater && inExpiry == Ahead && isLower, muchLater && inExpiry == Behind && d == Ahead:
+		return Unlike
+	case d.isClear():
 		return d.lasting(max(r.ttl, l.ttl))
-	}
-	if inExpiry := differInExpiry(r.ttl, l.ttl); inExpiry != "" {
-		if d == SlightlyBehind { // limitd has missed the first call, so its window has begun later
-			return Behind
-		}
+	case inExpiry != "" && isLower:
+		return Behind
+	case inExpiry != "":
 		return inExpiry
 	}
 	if r.ttl < settled || (d == SlightlyAhead && l.ttl <= BriefFor) {

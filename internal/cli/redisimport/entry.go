@@ -72,6 +72,13 @@ func pending(entries []*entry) []*entry {
 	return slices.DeleteFunc(slices.Clone(entries), func(e *entry) bool { return !e.isPending() })
 }
 
+func pendingKeys(entries []*entry) (keys []string) {
+	for _, e := range pending(entries) {
+		keys = append(keys, e.key)
+	}
+	return keys
+}
+
 func (e *entry) skip(format string, args ...any) {
 	e.outcome, e.reason, e.items = skipped, fmt.Sprintf(format, args...), nil
 }

@@ -276,7 +276,7 @@ func (r *run) importKeys(ctx context.Context, from *reader, keys []string) error
 			return sourceError(from.addr, err)
 		}
 		for _, part := range batches(batch, maxBatchBytes, (*entry).bytes) {
-			if err := r.beginStore(ctx, part); err != nil {
+			if err := r.beginStore(ctx, from, part); err != nil {
 				return err
 			}
 		}
@@ -285,12 +285,12 @@ func (r *run) importKeys(ctx context.Context, from *reader, keys []string) error
 }
 
 // beginStore stores a batch after the previous one. With ReadAhead, it does not wait for the result.
-func (r *run) beginStore(ctx context.Context, entries []*entry) error {
+func (r *run) beginStore(ctx context.Context, from *reader, entries []*entry) error {
 	if err := r.finishStore(); err != nil {
 		return err
 	}
 	r.storing = entries
-	go func() { r.stored <- r.store(ctx, entries) }()
+	go func() { r.stored <- r.store(ctx, from, entries) }()
 	if r.ReadAhead {
 		return nil
 	}
@@ -314,7 +314,7 @@ func (r *run) finishStore() error {
 	return nil
 }
 
-func (r *run) store(ctx context.Context, entries []*entry) error {
+func (r *run) store(ctx context.Context, from *reader, entries []*entry) error {
 	if err := r.to.compare(ctx, pending(entries), r.Replace); err != nil {
 		return err
 	}
@@ -324,7 +324,12 @@ func (r *run) store(ctx context.Context, entries []*entry) error {
 	if r.DryRun {
 		return nil
 	}
-	return r.to.write(ctx, pending(entries), r.Replace)
+	if err := r.to.write(ctx, pending(entries), r.Replace); err != nil || !r.Mirrored {
+		return err
+	}
+	// The write may have brought back a key that the application has just deleted from both stores.
+	_, err := r.remove(ctx, []*reader{from}, pendingKeys(entries))
+	return err
 }
 
 // batches splits a list so that each part weighs at most limit, or is one item.

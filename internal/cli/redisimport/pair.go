@@ -185,12 +185,8 @@ const reasonBetter = "limitd has answered, and has a higher count, a longer TTL 
 
 // skipBetter skips the keys of which limitd may have the better value.
 func (p Pair) skipBetter(ctx context.Context, entries []*entry) error {
-	var keys []string
-	for _, e := range pending(entries) {
-		keys = append(keys, e.key)
-	}
 	mayBeBetter := func(d Difference) bool { return d == Ahead || d == SlightlyAhead || d == Unlike || d == NoTTLInRedis }
-	found, err := p.differences(ctx, keys, mayBeBetter)
+	found, err := p.differences(ctx, pendingKeys(entries), mayBeBetter)
 	for _, e := range entries {
 		if found[e.key] != "" {
 			e.skip(reasonBetter)

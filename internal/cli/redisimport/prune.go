@@ -40,9 +40,9 @@ func (r *run) prune(ctx context.Context, sources []*reader) error {
 	case r.DryRun:
 		r.report.Deleted = len(stale)
 	default:
-		return r.remove(ctx, sources, stale)
+		r.report.Deleted, err = r.remove(ctx, sources, stale)
 	}
-	return nil
+	return err
 }
 
 // lacking returns the keys that no source has now. Under a mirror, both stores gain keys all the time.
@@ -63,21 +63,21 @@ func isOwn(key string) bool {
 	return strings.HasPrefix(key, historyPrefix) || strings.HasPrefix(key, mirrorPrefix)
 }
 
-// remove deletes those of the keys that the sources still lack.
-func (r *run) remove(ctx context.Context, sources []*reader, keys []string) error {
+// remove deletes those of the keys that the sources lack now.
+func (r *run) remove(ctx context.Context, sources []*reader, keys []string) (deleted int, err error) {
 	for batch := range slices.Chunk(keys, batchKeys) {
 		absent, err := lacking(ctx, sources, batch)
 		if err != nil {
-			return err
+			return deleted, err
 		}
 		err = r.to.change(ctx, absent, func(e *entry) [][]any { return [][]any{{"DEL", e.key}} }, func(_ *entry, replies []*redis.Cmd) {
-			r.report.Deleted += int(integer(replies[0]))
+			deleted += int(integer(replies[0]))
 		})
 		if err != nil {
-			return err
+			return deleted, err
 		}
 	}
-	return nil
+	return deleted, nil
 }
 
 // eachBatch scans limitd, and leaves out the keys of its own tools.
