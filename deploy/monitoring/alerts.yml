@@ -1,4 +1,5 @@
 # Prometheus alert rules. Each cluster needs its own scrape job, with "limitd" in its name.
+# Shards can share a job if it gives their targets the label "shard"; see docs/monitoring.md.
 # Proxies need another job, with "limitd-proxy" in its name.
 # Runbook links are relative to the source tree, or to /usr/share/doc/limitd.
 groups:
@@ -26,21 +27,21 @@ groups:
           summary: The cluster has fewer voters than it should keep, so one more failure can lose data.
           runbook_url: docs/troubleshooting.md#a-node-is-down
       - alert: LimitdCriticalZone
-        expr: max by (namespace, job) (limitd_raft_critical_zone) == 1
+        expr: max by (namespace, job, shard) (limitd_raft_critical_zone) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: The failure of one zone would take the quorum with it.
           runbook_url: docs/troubleshooting.md#one-zone-has-too-many-voters
       - alert: LimitdShardBlocked
-        expr: max by (namespace, job) (limitd_shard_blocked) == 1
+        expr: max by (namespace, job, shard) (limitd_shard_blocked) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: A shard waits for limitd shard split or repair. Run limitd shard list.
           runbook_url: docs/troubleshooting.md#a-shard-is-blocked
       - alert: LimitdUnavailable
-        expr: max by (namespace, job) (limitd_ready or up{job=~".*limitd.*",job!~".*limitd-proxy.*"} * 0) == 0
+        expr: max by (namespace, job, shard) (limitd_ready or up{job=~".*limitd.*",job!~".*limitd-proxy.*"} * 0) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -55,7 +56,7 @@ groups:
           runbook_url: docs/troubleshooting.md#two-clusters-serve
       # It compares all nodes of the last day, because their replacements may come late and have other labels.
       - alert: LimitdClusterIDChanged
-        expr: count by (namespace, job) (count by (namespace, job, cluster_id) (last_over_time(limitd_cluster_info[1d]))) > 1
+        expr: count by (namespace, job, shard) (count by (namespace, job, shard, cluster_id) (last_over_time(limitd_cluster_info[1d]))) > 1
         labels: {severity: critical}
         annotations:
           summary: The nodes have had more than one cluster ID within a day, so data was lost or two clusters serve.
@@ -135,14 +136,14 @@ groups:
           summary: The node cannot write snapshots.
           runbook_url: docs/troubleshooting.md#snapshots-fail
       - alert: LimitdBackupOld
-        expr: time() - max by (namespace, job) (limitd_backup_timestamp_seconds > 0) > 3 * 3600
+        expr: time() - max by (namespace, job, shard) (limitd_backup_timestamp_seconds > 0) > 3 * 3600
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: The newest confirmed backup is more than 3 hours old.
           runbook_url: docs/troubleshooting.md#backups-are-old-or-missing
       - alert: LimitdBackupMissing
-        expr: max by (namespace, job) (limitd_backup_timestamp_seconds) == 0
+        expr: max by (namespace, job, shard) (limitd_backup_timestamp_seconds) == 0
         for: 3h
         labels: {severity: warning}
         annotations:
@@ -171,15 +172,15 @@ groups:
           runbook_url: docs/troubleshooting.md#connections-are-refused
       - alert: LimitdHighDenialShare
         expr: >-
-          sum by (namespace, job, policy) (rate(limitd_policy_checks_total{result="denied"}[5m]))
-          / sum by (namespace, job, policy) (rate(limitd_policy_checks_total{result=~"allowed|denied"}[5m])) > 0.05
+          sum by (namespace, job, shard, policy) (rate(limitd_policy_checks_total{result="denied"}[5m]))
+          / sum by (namespace, job, shard, policy) (rate(limitd_policy_checks_total{result=~"allowed|denied"}[5m])) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The policy denies more than 5% of the calls that it counts.
           runbook_url: docs/troubleshooting.md#a-policy-denies-many-calls
       - alert: LimitdBudgetLow
-        expr: min by (namespace, job, budget, limit) (limitd_budget_remaining / limitd_budget_capacity) < 0.1
+        expr: min by (namespace, job, shard, budget, limit) (limitd_budget_remaining / limitd_budget_capacity) < 0.1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -187,7 +188,7 @@ groups:
           runbook_url: docs/troubleshooting.md#a-budget-runs-out
       - alert: LimitdPolicyErrors
         expr: >-
-          sum by (namespace, job, policy)
+          sum by (namespace, job, shard, policy)
           (rate(limitd_policy_checks_total{result="error"}[1m]) or rate(limitd_policy_degraded_total[1m])) > 0
         for: 30s
         labels: {severity: warning}
@@ -196,35 +197,35 @@ groups:
           runbook_url: docs/troubleshooting.md#policy-checks-fail-or-are-degraded
       - alert: LimitdAsyncCallsWait
         expr: >-
-          sum by (namespace, job) (rate(limitd_async_waited_calls_total{cause=~"lag|lease"}[5m]))
-          > 0.01 * sum by (namespace, job) (rate(limitd_async_calls_total[5m]))
+          sum by (namespace, job, shard) (rate(limitd_async_waited_calls_total{cause=~"lag|lease"}[5m]))
+          > 0.01 * sum by (namespace, job, shard) (rate(limitd_async_calls_total[5m]))
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Slow commits make more than 1% of the asynchronous calls wait.
           runbook_url: docs/troubleshooting.md#asynchronous-calls-wait
       - alert: LimitdWebhookBehind
-        expr: max by (namespace, job, webhook) (limitd_webhook_lag_seconds) > 300
+        expr: max by (namespace, job, shard, webhook) (limitd_webhook_lag_seconds) > 300
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: An event has waited for more than 5 minutes to be delivered.
           runbook_url: docs/troubleshooting.md#a-webhook-is-behind
       - alert: LimitdWebhookMissedEvents
-        expr: sum by (namespace, job, webhook) (increase(limitd_webhook_missed_events_total[15m])) > 0
+        expr: sum by (namespace, job, shard, webhook) (increase(limitd_webhook_missed_events_total[15m])) > 0
         labels: {severity: critical}
         annotations:
           summary: The feed dropped events before they were delivered.
           runbook_url: docs/troubleshooting.md#a-webhook-missed-events
       - alert: LimitdWebhooksDiffer
-        expr: min by (namespace, job) (limitd_webhook_config_hash) != max by (namespace, job) (limitd_webhook_config_hash)
+        expr: min by (namespace, job, shard) (limitd_webhook_config_hash) != max by (namespace, job, shard) (limitd_webhook_config_hash)
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: The nodes have different webhooks, so a failover would change what is delivered.
           runbook_url: docs/troubleshooting.md#nodes-have-different-webhooks
       - alert: LimitdUnitsUnrecorded
-        expr: sum by (namespace, job) (increase(limitd_unrecorded_units_total[15m])) > 0
+        expr: sum by (namespace, job, shard) (increase(limitd_unrecorded_units_total[15m])) > 0
         labels: {severity: critical}
         annotations:
           summary: Admitted units are missing from the totals, because the leader had no room for them or on_error admitted them.

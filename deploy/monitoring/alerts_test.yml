@@ -435,3 +435,29 @@ tests:
       - expr: count by (job) (max_over_time(ALERTS{alertname="LimitdProxySeveralClusters",alertstate="firing"}[30m]))
         eval_time: 30m
         exp_samples: [{labels: '{job="two"}', value: 1}]
+  # Under one job, a healthy shard hides no fault of another, and their cluster IDs do not count as a change.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="limitd-bad",shard="0"}', values: 1+0x240}
+      - {series: 'up{job="limitd-bad",shard="1"}', values: 0+0x240}
+      - {series: 'up{job="limitd-bad",shard="2"}', values: 1+0x240}
+      - {series: 'limitd_ready{job="limitd-bad",shard="0"}', values: 1+0x240}
+      - {series: 'limitd_ready{job="limitd-bad",shard="2"}', values: 1+0x240}
+      - {series: 'limitd_shard_blocked{job="limitd-bad",shard="0"}', values: 0+0x240}
+      - {series: 'limitd_shard_blocked{job="limitd-bad",shard="2"}', values: 1+0x240}
+      - {series: 'limitd_backup_timestamp_seconds{job="limitd-bad",shard="0"}', values: 1+60x240}
+      - {series: 'limitd_backup_timestamp_seconds{job="limitd-bad",shard="2"}', values: 1+0x240}
+      - {series: 'limitd_backup_timestamp_seconds{job="limitd-bad",shard="3"}', values: 0+0x240}
+      - {series: 'limitd_cluster_info{job="limitd-bad",shard="0",cluster_id="1"}', values: 1+0x240}
+      - {series: 'limitd_cluster_info{job="limitd-bad",shard="2",cluster_id="2"}', values: 1+0x10 stale}
+      - {series: 'limitd_cluster_info{job="limitd-bad",shard="2",cluster_id="3"}', values: _x20 1+0x220}
+    promql_expr_test:
+      - expr: count by (alertname, shard) (ALERTS{alertstate="firing"})
+        eval_time: 230m
+        exp_samples:
+          - {labels: '{alertname="LimitdNodeDown",shard="1"}', value: 1}
+          - {labels: '{alertname="LimitdUnavailable",shard="1"}', value: 1}
+          - {labels: '{alertname="LimitdShardBlocked",shard="2"}', value: 1}
+          - {labels: '{alertname="LimitdClusterIDChanged",shard="2"}', value: 1}
+          - {labels: '{alertname="LimitdBackupOld",shard="2"}', value: 1}
+          - {labels: '{alertname="LimitdBackupMissing",shard="3"}', value: 1}
