@@ -73,6 +73,20 @@ func (o *chartObject) pod() *chartObject {
 	return o.Spec.Template.pod()
 }
 
+// openPorts returns the ports to which a NetworkPolicy admits a pod.
+func (o *chartObject) openPorts(labels map[string]string) (ports string) {
+	for _, rule := range o.Spec.Ingress {
+		admitted := len(rule.From) == 0
+		for _, from := range rule.From {
+			admitted = admitted || from.PodSelector.matches(labels)
+		}
+		if admitted {
+			ports += fmt.Sprint(rule.Ports)
+		}
+	}
+	return ports
+}
+
 func renderChart(t *testing.T, args string) (objects []chartObject) {
 	t.Helper()
 	text := framework.MustRun(t, ".", "helm", strings.Fields("template "+args+" "+chartDir)...)
@@ -127,16 +141,7 @@ func TestDeployHelmNetworkPolicy(t *testing.T) {
 		if policy.Spec.PodSelector.matches(labels) != (source == "limitd") {
 			t.Errorf("%s: the policy must select the nodes and no other pod", source)
 		}
-		got[source] = ""
-		for _, rule := range policy.Spec.Ingress {
-			admitted := len(rule.From) == 0
-			for _, from := range rule.From {
-				admitted = admitted || from.PodSelector.matches(labels)
-			}
-			if admitted {
-				got[source] += fmt.Sprint(rule.Ports)
-			}
-		}
+		got[source] = policy.openPorts(labels)
 	}
 	want := map[string]string{
 		"limitd":          "[{6380} {7380}]",
@@ -152,6 +157,18 @@ func TestDeployHelmNetworkPolicy(t *testing.T) {
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the open ports are\n%v; want\n%v", got, want)
+	}
+}
+
+func TestDeployHelmNetworkPolicyAdmitsOtherShards(t *testing.T) {
+	t.Parallel()
+	const values = ",existingSecret=s,networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.matchLabels.app=client --show-only templates/"
+	policy := renderChart(t, "b --set shardOf=a"+values+"networkpolicy.yaml")[0]
+	for release, want := range map[string]string{"a --set shardOf=a": "[{6380}]", "c --set shardOf=a": "[{6380}]", "c --set shardOf=c": ""} {
+		pod := renderChart(t, release+values+"statefulset.yaml")[0].pod()
+		if got := policy.openPorts(pod.Metadata.Labels); got != want {
+			t.Errorf("release %s reaches the ports %q, want %q", release, got, want)
+		}
 	}
 }
 

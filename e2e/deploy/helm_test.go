@@ -40,6 +40,19 @@ func TestDeployHelmRenders(t *testing.T) {
 	}
 }
 
+func TestDeployHelmShardStartsNoCluster(t *testing.T) {
+	t.Parallel()
+	for _, release := range []string{"a", "b --set existingSecret=s"} {
+		text := framework.MustRun(t, ".", "helm", strings.Fields("template "+release+" "+chartDir+" --set shardOf=a,replicas=5")...)
+		// The nodes and the check have the same settings.
+		for setting, want := range map[string]int{"LIMITD_PEERS": 0, "LIMITD_DISCOVER": 2, "--voters=5": 2} {
+			if got := strings.Count(text, setting); got != want {
+				t.Errorf("release %s has %s %d times, want %d", release, setting, got, want)
+			}
+		}
+	}
+}
+
 // An injected sidecar could keep a Job from finishing.
 func TestDeployHelmAnnotatesOnlyTheNodes(t *testing.T) {
 	t.Parallel()
@@ -60,6 +73,10 @@ func TestDeployHelmRefusesValues(t *testing.T) {
 		{"a --set regionalOf={b}", "existingSecret"},
 		{"a --set existingSecret=s,regionalOf={a-limitd-0.x}", "release name"},
 		{"a --set existingSecret=s,regionalOf={b},policy=p", "voters' policies"},
+		{"b --set shardOf=a", "Secret a-limitd"},
+		{"a --set shardOf=a,replicas=4", "1, 3, 5 or 7"},
+		{"a --set shardOf=a,policy=p", "unsharded"},
+		{"a --set shardOf=a,existingSecret=s,regionalOf={b}", "conflicts with regionalOf"},
 		{"a --set image.digest=latest", "digest"},
 		{"a --set image.tag=b,image.digest=" + chartDigest, "no effect"},
 		{`a --set commonLabels.app\.kubernetes\.io/component=b`, "selectors"},

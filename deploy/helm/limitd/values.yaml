@@ -5,6 +5,12 @@ replicas: 3
 # addresses, and set existingSecret to a copy of their Secret. See docs/regions.md.
 regionalOf: []
 
+# Makes this release a shard. In every shard, including the first, give the name of the first one's release,
+# which must be in this namespace. Empty pods then start no cluster, and are not ready before a split or a
+# restore. replicas must be 1, 3, 5 or 7. A new release copies the first one's passwords. With existingSecret,
+# copy them yourself, and make a new cluster-secret. See docs/shards.md.
+shardOf: ""
+
 # "Install" in docs/kubernetes.md shows how to push the image to your own registry.
 image:
   repository: limitd

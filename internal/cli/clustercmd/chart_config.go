@@ -8,6 +8,7 @@ package clustercmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,8 @@ func serveOrFallBack(cmd *cobra.Command, serve func() error) error {
 	if err != nil || bytes.Equal(last, given) {
 		return failure
 	}
-	higher := rollout.UpdatedBefore(os.Getenv("POD_NAME"), strings.Split(os.Getenv("LIMITD_PEERS"), ","))
+	pods := cmp.Or(os.Getenv("LIMITD_PEERS"), os.Getenv("LIMITD_DISCOVER")) // a shard has the latter
+	higher := rollout.UpdatedBefore(os.Getenv("POD_NAME"), strings.Split(pods, ","))
 	if !slices.ContainsFunc(higher, func(host string) bool { return !podAnswers(cmd.Context(), host) }) {
 		return failure
 	}

@@ -6,6 +6,9 @@
 {{- $drain := ternary .Values.drainSeconds 5 (hasKey .Values "drainSeconds") | int -}}
 metadata:
   labels: {{- include "limitd.podLabels" (list . "limitd") | nindent 4 }}
+    {{- with .Values.shardOf }}
+    limitd/shard-of: {{ quote . }}
+    {{- end }}
   annotations:
     {{- include "limitd.configAnnotation" . | nindent 4 }}
     limitd/image: {{ include "limitd.image" . | quote }} # for check-image.yaml; a webhook may rewrite the container's
@@ -38,7 +41,7 @@ spec:
         - name: LIMITD_ZONE # empty before Kubernetes 1.35
           valueFrom:
             fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
-        - name: LIMITD_PEERS
+        - name: {{ include "limitd.peersVariable" . }}
           valueFrom:
             configMapKeyRef: {name: {{ $name }}, key: peers}
         # For subcommands under kubectl exec.

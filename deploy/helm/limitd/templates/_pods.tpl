@@ -88,6 +88,9 @@ securityContext:
 {{- if .Values.regionalOf }}
 - --non-voter
 {{- end }}
+{{- if .Values.shardOf }}
+- --voters={{ .Values.replicas }}
+{{- end }}
 - --data-dir=/data/limitd
 - --cluster-secret-file=/etc/limitd/secrets/cluster-secret
 - --passwords-file=/etc/limitd/secrets/password

@@ -29,7 +29,7 @@ template:
           - --check
         env:
           - {name: POD_NAME, value: {{ $name }}-0}
-          - {name: LIMITD_PEERS, value: {{ include "limitd.peers" . | quote }}}
+          - {name: {{ include "limitd.peersVariable" . }}, value: {{ include "limitd.peers" . | quote }}}
           - {name: LIMITD_CHART_NAME, value: {{ $name }}}
           - {name: LIMITD_CHART_REPLICAS, value: {{ quote .Values.replicas }}}
           - {name: LIMITD_CHART_REVISION, value: {{ include "limitd.revision" . | quote }}}

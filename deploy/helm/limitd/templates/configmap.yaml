@@ -2,6 +2,7 @@
 {{- range .Values.regionalOf }}
 {{- if regexMatch (printf "^%s-[0-9]+([.:=]|$)" (include "limitd.name" $)) . }}{{ fail "regional pods would have the voters' names: choose another release name" }}{{ end }}
 {{- end }}
+{{- if .Values.shardOf }}{{ include "limitd.checkShard" . }}{{ end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -29,6 +29,10 @@ spec:
             matchLabels: {app.kubernetes.io/instance: {{ quote .Release.Name }}}
             matchExpressions:
               - {key: app.kubernetes.io/name, operator: In, values: [limitd-check, limitd-policy, limitd-backup]}
+        {{- with .Values.shardOf }}
+        - podSelector: # limitd shard runs in a pod of any shard, and calls all of them
+            matchLabels: {limitd/shard-of: {{ quote . }}}
+        {{- end }}
     - ports:
         - {port: 6380}
         - {port: 8380}

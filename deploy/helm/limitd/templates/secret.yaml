@@ -17,6 +17,14 @@ keys of its time, and a rollback would put them back.
 {{- end }}
 {{- end }}
 {{- else if or .Release.IsInstall (include "limitd.online" .) }}
+{{- /* A shard has its own cluster secret, so that a stale DNS record cannot lead its empty pods into another shard. */}}
+{{- $copied := dict }}
+{{- with include "limitd.firstShard" . }}
+{{- $copied = pick ((lookup "v1" "Secret" $.Release.Namespace .).data | default dict) "password" "metrics-password" }}
+{{- if not $copied.password }}
+{{- fail (printf "shardOf: cannot read the first shard's Secret %s. Correct the name, or set existingSecret to a Secret with that shard's passwords and a new cluster-secret" .) }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -36,6 +44,6 @@ type: limitd/set-existingSecret-to-keep-the-installed-keys-{{ randAlphaNum 8 }}
 {{- end }}
 data:
   {{- range $keys }}
-  {{ . }}: {{ randAlphaNum 64 | b64enc | quote }}
+  {{ . }}: {{ get $copied . | default (randAlphaNum 64 | b64enc) | quote }}
   {{- end }}
 {{- end }}
