@@ -12,7 +12,12 @@ Parameters:
     Description: The limitd image, with its tag
   Address:
     Type: String
-    Description: The output Address of ecs.yaml
+    Description: The output Address of ecs.yaml, or those of several shards with commas between them
+  ProxyMode:
+    Type: String
+    Default: standalone
+    AllowedValues: [standalone, cluster, sharded]
+    Description: The last two are for a Redis Cluster client, and give the proxy --cluster or --sharded. See docs/shards.md.
   PasswordArn:
     Type: String
     Description: The output Password of ecs.yaml
@@ -26,6 +31,7 @@ Parameters:
 
 Conditions:
   HasTls: !Not [!Equals [!Ref TlsCaArn, ""]]
+  IsStandalone: !Equals [!Ref ProxyMode, standalone]
 
 Resources:
   Logs:
@@ -46,7 +52,7 @@ Resources:
         # It has no health check, so that the application also starts while the cluster is down.
         - Name: limitd-proxy
           Image: !Ref Image
-          Command: [proxy, --addr, !Ref Address]
+          Command: [proxy, --addr, !Ref Address, !If [IsStandalone, !Ref "AWS::NoValue", !Sub "--${ProxyMode}"]]
           Secrets:
             - !If [HasTls, {Name: LIMITD_CACERT, ValueFrom: !Ref TlsCaArn}, !Ref "AWS::NoValue"]
           MemoryReservation: 64

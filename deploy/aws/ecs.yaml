@@ -86,8 +86,22 @@ Parameters:
     AllowedPattern: '^(--\S+( \S+)*)?$'
     ConstraintDescription: must be flags with single spaces between them, as in --backup-every=1m --log-format=json
     Description: Further flags of limitd serve, separated by spaces
+  FirstShardPassword:
+    Type: String
+    Default: ""
+    Description: For a new shard, the output Password of the first one's stack. The nodes then start no cluster, and wait for limitd shard split.
+  FirstShardClientGroup:
+    Type: String
+    Default: ""
+    Description: For a new shard, the output ClientGroup of the first one's stack
 
 Rules:
+  CompleteShard:
+    Assertions:
+      - AssertDescription: Give both FirstShardPassword and FirstShardClientGroup, or neither
+        Assert: !Or
+          - !And [!Equals [!Ref FirstShardPassword, ""], !Equals [!Ref FirstShardClientGroup, ""]]
+          - !And [!Not [!Equals [!Ref FirstShardPassword, ""]], !Not [!Equals [!Ref FirstShardClientGroup, ""]]]
   NamedBucket:
     RuleCondition: !Equals [!Ref BucketExists, "true"]
     Assertions:
@@ -109,6 +123,7 @@ Conditions:
     - !Not [!Equals [!Ref TlsCertArn, ""]]
     - !Not [!Equals [!Ref TlsKeyArn, ""]]
     - !Not [!Equals [!Ref TlsCaArn, ""]]
+  IsFirst: !Or [!Equals [!Ref FirstShardPassword, ""], !Equals [!Ref FirstShardClientGroup, ""]] # or unsharded
   Rotates: !Not [!Equals [!Ref RotationArn, ""]]
 
 Resources:
@@ -131,6 +146,7 @@ Resources:
 
   Password:
     Type: AWS::SecretsManager::Secret
+    Condition: IsFirst
     Properties:
       GenerateSecretString: {PasswordLength: 32, ExcludePunctuation: true}
 
@@ -249,7 +265,7 @@ Resources:
                 Action: ["secretsmanager:GetSecretValue"]
                 Resource:
                   - !Ref ClusterSecret
-                  - !Ref Password
+                  - !If [IsFirst, !Ref Password, !Ref FirstShardPassword]
                   - !If [Rotates, !Ref RotationArn, !Ref "AWS::NoValue"]
                   - !If [HasTls, !Ref TlsCertArn, !Ref "AWS::NoValue"]
                   - !If [HasTls, !Ref TlsKeyArn, !Ref "AWS::NoValue"]
@@ -257,6 +273,7 @@ Resources:
 
   ClientGroup:
     Type: AWS::EC2::SecurityGroup
+    Condition: IsFirst
     Properties:
       GroupDescription: Clients of limitd
       VpcId: !Ref Vpc
@@ -267,8 +284,8 @@ Resources:
       GroupDescription: Nodes of limitd
       VpcId: !Ref Vpc
       SecurityGroupIngress:
-        - {IpProtocol: tcp, FromPort: 6380, ToPort: 6380, SourceSecurityGroupId: !Ref ClientGroup}
-        - {IpProtocol: tcp, FromPort: 8380, ToPort: 8380, SourceSecurityGroupId: !Ref ClientGroup}
+        - {IpProtocol: tcp, FromPort: 6380, ToPort: 6380, SourceSecurityGroupId: !If [IsFirst, !Ref ClientGroup, !Ref FirstShardClientGroup]}
+        - {IpProtocol: tcp, FromPort: 8380, ToPort: 8380, SourceSecurityGroupId: !If [IsFirst, !Ref ClientGroup, !Ref FirstShardClientGroup]}
 
   PeerIngress:
     Type: AWS::EC2::SecurityGroupIngress
@@ -328,7 +345,7 @@ Resources:
               Value: !Sub
                 - s3://${Name}/${BackupPrefix}
                 - Name: !If [CreatesBucket, !Ref Bucket, !Ref BucketName]
-            - {Name: LIMITD_INIT_ONCE, Value: "true"}
+            - {Name: LIMITD_INIT_ONCE, Value: !If [IsFirst, "true", "false"]}
             - {Name: LIMITD_STATUS_EVERY, Value: 1m}
             - {Name: LIMITD_STOP_TIMEOUT, Value: 110s}
             - {Name: LIMITD_FEATURE_LEVEL, Value: !Ref FeatureLevel}
@@ -339,11 +356,11 @@ Resources:
             - !If
               - Rotates
               - {Name: LIMITD_PASSWORDS, ValueFrom: !Ref RotationArn}
-              - {Name: LIMITD_REQUIREPASS, ValueFrom: !Ref Password}
+              - {Name: LIMITD_REQUIREPASS, ValueFrom: !If [IsFirst, !Ref Password, !Ref FirstShardPassword]}
             - !If [HasTls, {Name: LIMITD_TLS_CERT, ValueFrom: !Ref TlsCertArn}, !Ref "AWS::NoValue"]
             - !If [HasTls, {Name: LIMITD_TLS_KEY, ValueFrom: !Ref TlsKeyArn}, !Ref "AWS::NoValue"]
             # The health check needs these two.
-            - {Name: LIMITD_PASSWORD, ValueFrom: !Ref Password}
+            - {Name: LIMITD_PASSWORD, ValueFrom: !If [IsFirst, !Ref Password, !Ref FirstShardPassword]}
             - !If [HasTls, {Name: LIMITD_CACERT, ValueFrom: !Ref TlsCaArn}, !Ref "AWS::NoValue"]
           StopTimeout: 120 # the most that Fargate allows
           # The path is the image's VOLUME, from which the volume takes its owner.
@@ -386,7 +403,7 @@ Resources:
             - {Name: AWS_REGION, Value: !Ref "AWS::Region"}
             - !If [HasTls, {Name: LIMITD_SNI, Value: !Sub "nodes.${AWS::StackName}.internal"}, !Ref "AWS::NoValue"]
           Secrets:
-            - {Name: LIMITD_PASSWORD, ValueFrom: !Ref Password}
+            - {Name: LIMITD_PASSWORD, ValueFrom: !If [IsFirst, !Ref Password, !Ref FirstShardPassword]}
             - !If [HasTls, {Name: LIMITD_CACERT, ValueFrom: !Ref TlsCaArn}, !Ref "AWS::NoValue"]
           LogConfiguration:
             LogDriver: awslogs
@@ -414,7 +431,7 @@ Resources:
       NetworkConfiguration:
         AwsvpcConfiguration:
           Subnets: !Ref Subnets
-          SecurityGroups: [!Ref NodeGroup, !Ref ClientGroup]
+          SecurityGroups: [!Ref NodeGroup, !If [IsFirst, !Ref ClientGroup, !Ref FirstShardClientGroup]]
 
   Topic:
     Type: AWS::SNS::Topic
@@ -567,10 +584,10 @@ Outputs:
     Value: !Sub nodes.${AWS::StackName}.internal
   ClientGroup:
     Description: The security group to add to applications and to Prometheus
-    Value: !Ref ClientGroup
+    Value: !If [IsFirst, !Ref ClientGroup, !Ref FirstShardClientGroup]
   Password:
     Description: The secret that has the default user's password
-    Value: !Ref Password
+    Value: !If [IsFirst, !Ref Password, !Ref FirstShardPassword]
   Backups:
     Description: The URL for limitd cluster init --from
     Value: !Sub

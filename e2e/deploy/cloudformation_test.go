@@ -57,6 +57,12 @@ type stackResource struct {
 				Statements []iamStatement `yaml:"Statement"`
 			} `yaml:"PolicyDocument"`
 		} `yaml:"Policies"`
+		Ingress []struct {
+			Source string `yaml:"SourceSecurityGroupId"`
+		} `yaml:"SecurityGroupIngress"`
+		Network map[string]struct {
+			Groups []string `yaml:"SecurityGroups"`
+		} `yaml:"NetworkConfiguration"`
 		Dashboard string       `yaml:"DashboardBody"`
 		Filter    metricFilter `yaml:",inline"`
 		Alarm     metricAlarm  `yaml:",inline"`
@@ -144,6 +150,9 @@ func (v values) evaluate(n *yaml.Node) {
 	case "!And":
 		anyFalse := slices.ContainsFunc(args, func(arg *yaml.Node) bool { return arg.Value != "true" })
 		n.SetString(strconv.FormatBool(!anyFalse))
+	case "!Or":
+		anyTrue := slices.ContainsFunc(args, func(arg *yaml.Node) bool { return arg.Value == "true" })
+		n.SetString(strconv.FormatBool(anyTrue))
 	case "!If":
 		*n = *args[2]
 		if v[args[0].Value] == "true" {

@@ -22,6 +22,7 @@ func TestDeployECS(t *testing.T) {
 		"all disks are lost":          testAllDisksAreLost,
 		"updates":                     testUpdates,
 		"TLS":                         testTLS,
+		"a new shard":                 testNewShard,
 		"alarms for memory and nodes": testAlarmsForMemoryAndNodes,
 		"alarm for backups":           testAlarmForBackups,
 	} {

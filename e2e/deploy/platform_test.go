@@ -129,7 +129,7 @@ func (p *platform) publish(tasks []*task) {
 		ips = append(ips, tk.IP)
 	}
 	if !p.balanced {
-		p.Names.Store(nodesName, strings.Join(ips, " "))
+		p.Names.Store(p.stack.Outputs["Address"].Value, strings.Join(ips, " "))
 	}
 }
 
