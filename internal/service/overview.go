@@ -27,6 +27,7 @@ type Overview struct {
 	Problem       string                `json:"problem"`                // why this node cannot admit calls
 	Conflicts     []string              `json:"conflicts,omitzero"`     // Raft IDs of the nodes with another history that this node hears
 	CriticalZone  string                `json:"critical_zone,omitzero"` // see admin.Status
+	Shard         *ShardOverview        `json:"shard,omitzero"`         // nil unless the cluster is a shard
 	PolicyVersion int64                 `json:"policy_version"`
 	Nodes         []NodeOverview        `json:"nodes"`
 	Policies      []PolicyOverview      `json:"policies"` // most denials first
@@ -35,6 +36,12 @@ type Overview struct {
 	Busiest       []BusyKey             `json:"busiest_keys"`
 	Scripts       []limiter.Script      `json:"scripts"` // most time first
 	Databases     []limiter.Database    `json:"databases"`
+}
+
+// ShardOverview says which shard an Overview covers.
+type ShardOverview struct {
+	Number int  `json:"number"`
+	Serves bool `json:"serves"` // false while it waits for a split or a repair
 }
 
 // BusyKey is about how many calls have named a plain key. Its text has passed through policy.Quote.
@@ -103,6 +110,9 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 		o.Problem = problem.Error()
 	}
 	o.CriticalZone = status.CriticalZone
+	if shard := s.Shard(); shard != nil {
+		o.Shard = &ShardOverview{Number: shard.Self, Serves: shard.Serves()}
+	}
 	for entry := range strings.FieldsSeq(status.Conflicts) {
 		raftID, _, _ := strings.Cut(entry, "@")
 		o.Conflicts = append(o.Conflicts, raftID)

@@ -11,6 +11,7 @@ interface Overview extends Rates {
   problem: string;
   conflicts?: string[];
   critical_zone?: string;
+  shard?: { number: number; serves: boolean };
   policy_version: number;
   nodes: Member[];
   policies: PolicyCounts[];

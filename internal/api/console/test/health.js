@@ -49,6 +49,17 @@ export function healthSteps(node) {
       await page.unrouteAll({ behavior: "wait" });
     },
 
+    async shard() {
+      const shard = { number: 0, serves: true };
+      await page.route(/\/overview/, async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), shard } }));
+      await page.goto(node);
+      await see("#shard", "Shard 0");
+      await see("#health", "Healthy");
+      shard.serves = false;
+      await see("#health", "Blocked");
+      await page.unrouteAll({ behavior: "wait" });
+    },
+
     async refusedCalls() {
       await expectAfter({ good: 5, bad: 15, policy: "deleted", body: plain }, "Failing", "75.0% of recent calls were refused (ERR)");
       await expectAfter({ good: 45, bad: 15, policy: "strict", body: () => ({}) }, "Degraded", "25.0% of recent calls were refused (ERR)");

@@ -45,6 +45,9 @@ export function health(o, calls) {
   if (o.problem) {
     return [o.problem.includes("quorum") ? "No quorum" : "Not ready", "bad", `${o.node} cannot charge calls: ${o.problem}. ${partial}`];
   }
+  if (o.shard && !o.shard.serves) {
+    return ["Blocked", "bad", `This shard serves no keys while it waits for a split or a repair. Run limitd shard list. ${partial}`];
+  }
   const full = o.nodes.filter((n) => n.disk_low).map((n) => n.id).join(", ");
   const { share, sentences } = calls ? failures(calls) : { share: 0, sentences: [] };
   const zone = o.critical_zone && `The cluster would lose its quorum with zone ${o.critical_zone}. Run limitd cluster nodes.`;

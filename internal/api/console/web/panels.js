@@ -24,6 +24,7 @@ export function render(o) {
   gauges.add(o);
   const { errors, p99, calls } = gauges.read(o.nodes);
   showHealth(...health(o, calls));
+  show("shard", o.shard ? `Shard ${o.shard.number}` : "");
   show("allowed", count(o.allowed_per_second));
   const hasCommands = o.nodes.some((n) => n.history?.commands.some(Boolean));
   const share = hasCommands ? "unknown" : percent(o.denied_per_second, o.allowed_per_second + o.denied_per_second);
