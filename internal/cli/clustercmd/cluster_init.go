@@ -59,6 +59,9 @@ may be running there. If no node does, as in a dead zone, pass the address to --
 			default:
 				_, err = fmt.Fprintln(out, "a cluster already exists, so nothing was changed; see `limitd cluster nodes`")
 			}
+			if err == nil && created && backup != nil {
+				fmt.Fprint(cmd.ErrOrStderr(), c.repairAdvice(cmd.Context()))
+			}
 			return err
 		},
 	}

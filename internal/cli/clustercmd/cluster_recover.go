@@ -60,15 +60,24 @@ see "limitd recover --help".`,
 			if err == nil && yes {
 				err = c.awaitRecovery(ctx, plan)
 			}
+			var advice string
+			if err == nil && yes {
+				advice = c.repairAdvice(cmd.Context())
+			}
 			switch out := cmd.OutOrStdout(); {
 			case err != nil:
 			case c.JSON:
 				err = cmdutil.PrintJSON(out, append(plan, cmdutil.Pair{Name: "recovered", Value: yes}))
 			case yes:
-				_, err = fmt.Fprintf(out, "the cluster serves again, with the data of %s; `limitd cluster nodes` shows the nodes that join it\n", plan.Text("survivor"))
+				outcome := "the cluster serves again"
+				if advice != "" {
+					outcome = "the cluster has a leader again"
+				}
+				_, err = fmt.Fprintf(out, "%s, with the data of %s; `limitd cluster nodes` shows the nodes that join it\n", outcome, plan.Text("survivor"))
 			default:
 				explainRecovery(out, plan, cmd.Flags())
 			}
+			fmt.Fprint(cmd.ErrOrStderr(), advice)
 			return err
 		},
 	}
