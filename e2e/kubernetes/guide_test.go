@@ -11,12 +11,12 @@ import (
 	"sync"
 )
 
-// block is a fenced block of docs/kubernetes*.md, or of "On Kubernetes" in another page.
+// block is a fenced block of docs/kubernetes*.md or shards.md, or of "On Kubernetes" in another page.
 type block struct{ section, language, text string }
 
 var guide = sync.OnceValues(func() (blocks []block, err error) {
 	var pages string
-	for _, name := range []string{"kubernetes-deployment.md", "kubernetes.md", "kubernetes-settings.md", "kubernetes-secrets.md", "kubernetes-volumes.md"} {
+	for _, name := range []string{"kubernetes-deployment.md", "kubernetes.md", "kubernetes-settings.md", "kubernetes-secrets.md", "kubernetes-volumes.md", "shards.md"} {
 		page, err := os.ReadFile("../../docs/" + name)
 		if err != nil {
 			return nil, err

@@ -27,6 +27,8 @@ const (
 	roleEnv  = "LIMITD_KUBERNETES_ROLE"
 	stateEnv = "LIMITD_KUBERNETES_STATE"
 	toolsEnv = "LIMITD_KUBERNETES_TOOLS"
+
+	python = "python3-limits" // has redis-py
 )
 
 // unavailable ends each test if there is no cluster.
@@ -74,7 +76,7 @@ func missingPrerequisite() func(*testing.T) {
 		reason := strings.Join(strings.Fields(err.Error()), " ") // the run's summary shows one line
 		return func(t *testing.T) { testenv.Missing(t, "this kernel cannot run the nodes: %s", reason) }
 	}
-	for _, program := range []string{"micromamba", "apt-get", "ip", "git", "make", "buildah", "weed"} {
+	for _, program := range []string{"micromamba", "apt-get", "ip", "git", "make", "buildah", "weed", python} {
 		if _, err := exec.LookPath(program); err != nil {
 			return func(t *testing.T) { testenv.Program(t, program) }
 		}
@@ -137,6 +139,7 @@ func runOnHost() (err error) {
 // sandboxEnv has nothing of the user's, such as a proxy or another cluster's credentials.
 func sandboxEnv() []string {
 	weed, _ := exec.LookPath("weed")
+	interpreter, _ := exec.LookPath(python)
 	libraries := tool("debian/usr/lib/x86_64-linux-gnu")
 	return []string{
 		roleEnv + "=sandbox",
@@ -147,7 +150,7 @@ func sandboxEnv() []string {
 		"TMPDIR=" + state(),
 		"KUBECONFIG=" + state("kubeconfig"),
 		"PATH=" + tool("kubernetes/bin") + ":" + tool("debian/usr/bin") + ":" + tool("debian/usr/sbin") + ":" +
-			state("current/bin") + ":/usr/sbin:/usr/bin:/sbin:/bin:" + filepath.Dir(weed),
+			state("current/bin") + ":/usr/sbin:/usr/bin:/sbin:/bin:" + filepath.Dir(weed) + ":" + filepath.Dir(interpreter),
 		"LD_LIBRARY_PATH=" + libraries + ":" + tool("debian/lib/x86_64-linux-gnu"),
 		"XTABLES_LIBDIR=" + libraries + "/xtables",
 	}
