@@ -83,6 +83,8 @@ func (r *reader) measure(ctx context.Context, keys []string) (entries []*entry, 
 		switch e.kind = kinds[name]; {
 		case name == "none":
 			e.outcome = expired
+		case name == cellKind.name: // the source is limitd
+			e.skip("the keys of CL.THROTTLE and the RL commands cannot be copied from limitd")
 		case e.kind == nil:
 			e.skip("limitd has no type %.32q", name)
 		case len(e.key) > maxArgument/2:

@@ -19,6 +19,8 @@ const (
 	openPorts = 1500 * time.Millisecond
 	// retryFor is how long a step of a split is repeated after errors that a failover can cause.
 	retryFor = 30 * time.Second
+	// findFor replaces it until the split is planned. On Kubernetes, DNS can hide new nodes for 30 s.
+	findFor = 50 * time.Second
 )
 
 // Split halves the shard at --addr.
@@ -34,8 +36,9 @@ type Split struct {
 	Moved int
 	Pause time.Duration
 
-	c      *Cluster
-	paused time.Time
+	c         *Cluster
+	paused    time.Time
+	firstStep sync.Once
 
 	mu         sync.Mutex
 	mustFinish bool // see Interrupt
@@ -55,6 +58,9 @@ func (s *Split) Run(ctx context.Context, c *Cluster) error {
 		err := s.attempt(ctx, own)
 		if giveUp.IsZero() || s.Map.Step != step {
 			giveUp = time.Now().Add(retryFor)
+			if s.Map.Step == shards.Done {
+				giveUp = time.Now().Add(findFor)
+			}
 		}
 		if !errors.As(err, new(transient)) || time.Now().After(giveUp) || ctx.Err() != nil {
 			return err
@@ -167,7 +173,7 @@ func (s *Split) begin(ctx context.Context, source int) error {
 
 // addShard starts the new cluster, and commits a map with it as the last shard. It gets the slots of lost, which may be zero.
 func (s *Split) addShard(ctx context.Context, next shards.Map, lost shards.Shard) error {
-	s.Progress("1/5 checking the new nodes")
+	s.firstStep.Do(func() { s.Progress("1/5 checking the new nodes") })
 	source := next.Shards[next.Source].Addr
 	fresh, err := s.c.startCluster(ctx, source, s.To, lost.Cluster)
 	if err == nil && s.Map.Step == shards.Done {
