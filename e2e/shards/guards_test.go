@@ -48,6 +48,7 @@ func TestSplitNeedsClusterClients(t *testing.T) {
 	framework.Eventually(t, time.Minute, "shard list names only the proxy without --sharded", func() bool {
 		return strings.HasSuffix(s.run("shard", "list", "--addr", a.addr), ": "+idle.name()+"\n")
 	})
+	framework.Dial(t, plain.addr(0)).Expect("NOAUTH", "CLUSTER SLOTS")
 	s.refuses(plain.name(), "shard", "disable", "--addr", a.addr)
 	s.refuses("for the slots: "+plain.name()+".", "shard", "split", "--addr", a.addr, "--to", b.addr)
 	if m := a.readInfo().State; len(m.Shards) != 1 {

@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"bytes"
+
 	"limitd/internal/proxy/link"
 )
 
@@ -57,7 +59,7 @@ func (s *session) noteTraits() {
 	if port == nil {
 		return
 	}
-	if s.in.slots {
+	if s.in.slots && !bytes.HasPrefix(s.reply.Replies, []byte("-")) {
 		port.Note(link.AskedForSlots)
 	}
 	if s.reply.Outcome == link.Decided {

@@ -5,6 +5,7 @@ package proxy
 // It decides no call; see resp/proxied_standin.go.
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"time"
 
@@ -57,6 +58,9 @@ func (s *session) askStandIn(d *delivery, last bool) bool {
 		other.of.refresh() // see refreshIfNeeded
 		if s.sendShared(other.node, &part, time.Now().Add(lastAttempts)) == nil {
 			d.shownToStandIn = true
+			if !last && bytes.Contains(s.reply.Replies, []byte("-WRONGPASS")) {
+				return false // a new password may not have reached that shard yet
+			}
 			return s.checkReply(d.size) == nil
 		}
 		if time.Now().After(d.deadline) {

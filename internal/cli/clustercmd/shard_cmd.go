@@ -169,8 +169,8 @@ func newShardSplit(c *remote) *cobra.Command {
 		Long: `Move half of the slots of the shard at --addr to empty nodes that run with --discover. Calls on the
 moving keys wait while those are copied.
 
-No key moves unless every proxy with calls has a cluster client, and every proxy reaches the new
-nodes. Once keys move, a first Ctrl-C lets the split finish. If it stops anyway, run it again at once.`,
+No key moves unless every proxy with calls has been asked for the slots, and every proxy reaches
+the new nodes. Once keys move, a first Ctrl-C lets the split finish. If it stops anyway, run it again at once.`,
 		Example: "  limitd shard split --addr a.internal --to b.internal",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {

@@ -163,7 +163,8 @@ func (c *Cluster) Disable(ctx context.Context) (bool, error) {
 	if own, err := c.own(ctx); err == nil && own.State.Last() == 0 && own.State.Find(own.Cluster) == 0 {
 		proxies, _ := c.proxies(ctx, givenAddr) // nodes of an older release cannot tell
 		if strict := proxies.where(isSharded); len(strict) > 0 {
-			return false, fmt.Errorf("these proxies have --sharded, and would serve nothing; restart them with --cluster first: %v", strict)
+			return false, fmt.Errorf("these proxies have --sharded, and would serve nothing: %v. If this is your only shard, restart them "+
+				"with --cluster first. Otherwise run limitd shard list with another shard as --addr", strict)
 		}
 	}
 	reply, err := c.call(ctx, givenAddr, "RL.SHARD", "DISABLE")

@@ -17,6 +17,13 @@ type directory struct {
 	sharded bool // see proxy.Config
 	newest  shards.Map
 	ledTo   map[string][]int // the shards to which each target has led
+
+	lastAt  map[string]link.History // what each target last led to
+	dropped string                  // the ID of a map whose first split was cancelled, and that was then removed
+}
+
+func newDirectory(sharded bool) directory {
+	return directory{sharded: sharded, ledTo: map[string][]int{}, lastAt: map[string]link.History{}}
 }
 
 // isSplit reports whether the map decides. One with a single shard does not, because it can be removed again.
@@ -24,6 +31,12 @@ func (d *directory) isSplit() bool { return len(d.newest.Shards) > 1 }
 
 // learn takes the status of a node to which a target has led, and reports whether it was news.
 func (d *directory) learn(target string, node link.Status, served link.History) (news bool) {
+	d.lastAt[target] = node.History
+	if d.isRemoved(node) {
+		d.dropped = d.newest.ID
+		d.newest = shards.Map{}
+		news = true
+	}
 	if d.isNewer(node, served) {
 		d.newest = node.Shards.Map
 		news = true
@@ -35,6 +48,15 @@ func (d *directory) learn(target string, node link.Status, served link.History) 
 	return news
 }
 
+// isRemoved reports whether the proxy has missed both the cancellation of the first split and limitd shard disable.
+func (d *directory) isRemoved(node link.Status) bool {
+	m := &d.newest
+	if len(m.Shards) != 2 || m.Step != shards.Planned || m.Find(node.History.String()) != 0 || node.Role != link.Leader {
+		return false
+	}
+	return node.Shards == nil || node.Shards.ID != m.ID
+}
+
 func (d *directory) isNewer(node link.Status, served link.History) bool {
 	m := node.Shards
 	switch {
@@ -42,8 +64,17 @@ func (d *directory) isNewer(node link.Status, served link.History) bool {
 		return false
 	case m.ID == d.newest.ID:
 		return m.Version > d.newest.Version
-	case d.isSplit(), len(m.Shards) == 1:
+	case d.isSplit(): // another deployment's
 		return false
+	case len(m.Shards) == 1: // it decides nothing
+		return false
+	case m.ID == d.dropped && m.Step == shards.Planned && m.Self != 0: // the cancelled shard still runs
+		return false
+	}
+	for _, shard := range m.Shards {
+		if slices.ContainsFunc(strings.Split(shard.Addr, ","), func(host string) bool { return d.lastAt[host] == served }) {
+			return true // the served cluster has taken the name of that shard
+		}
 	}
 	// A stranger at a reused address must not lead the proxy away from the cluster that it serves.
 	return !served.Known() || node.History == served || m.Find(served.String()) >= 0

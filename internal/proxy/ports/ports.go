@@ -56,7 +56,7 @@ func New(cfg proxy.Config, listen string) (*Ports, error) {
 		return nil, errors.New("--cluster tells its clients the host of --listen, so give the name or address that they use")
 	}
 	ps := &Ports{cfg: cfg, host: host, first: first, others: map[int]int{}, registry: proxy.NewRegistry(), learnt: make(chan struct{}, 1)}
-	ps.dir = directory{sharded: cfg.Sharded, ledTo: map[string][]int{}}
+	ps.dir = newDirectory(cfg.Sharded)
 	rand.Read(ps.id[:])
 	if cfg.Sharded {
 		ps.traits.Store(uint32(link.Sharded))
