@@ -72,8 +72,10 @@ func (c *Cluster) List(ctx context.Context) (shards.Map, []Row, error) {
 			row.Health, _, _ = strings.Cut(v.errs[i].Error(), "\n")
 		case m.Arriving(i), state != nil && state.Arriving(i):
 			row.Health = "waits for its keys"
+		case state != nil && state.ID != m.ID && v.infos[i].Cluster == s.Cluster:
+			row.Health = "has a newer map; give this shard as --addr"
 		case state != nil && state.ID != m.ID:
-			row.Health = "has another map; if it replaces this shard, empty it, and run limitd cluster init and limitd shard repair"
+			row.Health = "is another cluster with a map of its own; only a restored or empty one can replace this shard"
 		case state == nil || state.Find(v.infos[i].Cluster) != i:
 			row.Health = "needs limitd shard repair"
 		}
