@@ -65,10 +65,9 @@ type shardOutage struct {
 	lost       int
 }
 
-// script puts the guide's variables and its function before some commands.
+// script puts the guide's variables before some commands.
 func (o shardOutage) script(commands string) string {
-	running := regexp.MustCompile(`(?s)running\(\) \{.*?\n\}\n`).FindString(o.ns.block("Add a shard", "sh"))
-	return fmt.Sprintf("SHARD=%s POD=%[1]s-1 HEALTHY=%s\n", shardReleases[o.lost], shardReleases[1-o.lost]) + running + commands
+	return fmt.Sprintf("SHARD=%s POD=%[1]s-1 HEALTHY=%s\n", shardReleases[o.lost], shardReleases[1-o.lost]) + commands
 }
 
 func (o shardOutage) guide(words string) string {
@@ -104,9 +103,9 @@ func (o shardOutage) loseQuorum() {
 
 func (o shardOutage) loseDisks(hasBackup bool) {
 	restore := o.guide("cluster init")
-	o.ns.refused(restore, "^ready$")
 	if hasBackup {
 		o.allowLoss(func() { o.ns.sh(o.guide("snapshot save")) })
+		o.ns.refused(restore, "already")
 	} else {
 		restore, _, _ = strings.Cut(restore, " --from ")
 		for _, app := range o.apps {
@@ -118,6 +117,7 @@ func (o shardOutage) loseDisks(hasBackup bool) {
 	}
 	o.destroy("{0,1,2}")
 	o.restartAndCheck("has lost its disks")
+	o.ns.await(o.script("kubectl get pods $SHARD-{0,1,2} -o jsonpath='{..status.phase}'"), "^Running Running Running$")
 	o.ns.want(o.ns.sh(restore), "the cluster has started")
 	o.restartAndCheck("has new disks")
 	o.repair("is restored")
