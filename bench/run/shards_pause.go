@@ -65,7 +65,7 @@ func (s *splits) addRound(ctx context.Context, c *sharded) error {
 	first, second := newClient(c.ports[0]), newClient(c.ports[1])
 	defer first.Close()
 	defer second.Close()
-	if err := first.ClusterSlots(ctx).Err(); err != nil { // a split needs a proxy that has had a cluster client
+	if err := first.ClusterNodes(ctx).Err(); err != nil { // a split needs a proxy that has had a cluster client
 		return err
 	}
 	if err := seed(ctx, first, s.keys, func(key string) []any { return []any{"CL.THROTTLE", key, 0, 1, 86400, 1} }); err != nil {

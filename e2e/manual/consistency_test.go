@@ -110,6 +110,7 @@ func TestEveryPageWithCodeHasItsTest(t *testing.T) {
 		"docs/litellm.md":            "TestLiteLLMSubclassOfTheManual",
 		"docs/llm.md":                "TestTheLLMPageShowsTheExamples",
 		"docs/login-recipes.md":      "TestManualQuotesTheLoginRecipes, test_recipes.py and refusals.test.ts",
+		"docs/migrate.md":            "TestGuideSeparatesDjangosLimiter",
 		"docs/providers.md":          "TestSDKProviderPage",
 		"docs/node.md":               "testNodeExamples",
 		"docs/python.md":             "test_manual",

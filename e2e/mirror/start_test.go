@@ -4,6 +4,7 @@ package mirror
 
 import (
 	"net/http"
+	"regexp"
 	"testing"
 
 	"limitd/e2e/framework"
@@ -74,4 +75,25 @@ func TestRedisWithoutAPassword(t *testing.T) {
 			t.Errorf("%s has lost its count: %v", in.Name, got)
 		}
 	}
+}
+
+func TestGuideSeparatesDjangosLimiter(t *testing.T) {
+	t.Parallel()
+	const django = `
+import os, sys
+from django.conf import settings
+os.environ["LIMITER_URL"] = sys.argv[1] + "/1"
+CACHES = {"default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": sys.argv[1], "KEY_PREFIX": "app"}}
+exec(sys.argv[2])
+settings.configure(**{name: value for name, value in globals().items() if name.isupper()})
+from django.core.cache import cache
+from django.test import RequestFactory
+from django_ratelimit.core import get_usage
+cache.set("page", 1)
+get_usage(RequestFactory().get("/"), group="g", key="ip", rate="3/d", increment=True)`
+	snippet := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(framework.ReadText(t, "../../docs/migrate.md"))[1]
+	store := startOpenRedis(t, valkeyServer)
+	framework.MustRun(t, ".", "python3-frameworks", "-c", django, "redis://default:"+password+"@"+store.addr, snippet)
+	store.client.Expect("[app:1:page]", "KEYS *")
+	inDB(t, store.client, 1).Expect("[app:1:rl:", "KEYS *")
 }
