@@ -112,7 +112,7 @@ func (a *shardApp) checkRate(step string, lost int) {
 	}
 	failing, served, all := time.Duration(a.spent[lost].Load()), time.Duration(a.spent[1-lost].Load()), time.Since(began)
 	report := a.ns.t.Logf
-	if failing-served > all/5 {
+	if failing == 0 || served == 0 || failing-served > all/5 {
 		report = a.ns.t.Errorf
 	}
 	report("%s: of %v, %s has spent %v on the lost shard, and %v on the other", step, all, a.name, failing, served)
