@@ -10,7 +10,7 @@ NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-.PHONY: run build install dist dist-packages dist-lambda dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions sick mirror shards release-check nightly previous bench bench-previous
+.PHONY: run build install dist dist-packages dist-lambda dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions sick mirror shards release-check nightly previous bench bench-failover bench-previous
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -85,6 +85,11 @@ BENCHSCALE ?= 0.25
 BENCHFLAGS ?=
 bench: previous
 	$(GO) run ./bench/run -rows all -scale $(BENCHSCALE) -brief -previous $(PREVIOUSBIN) -results bench/RESULTS.md $(BENCHFLAGS)
+
+# limitd, Sentinel and Valkey Cluster through four faults, into bench/failover/README.md, which says what it needs.
+FAILOVERFLAGS ?= -publish
+bench-failover:
+	LIMITD_TEST_REQUIRE_ALL=1 $(GO) test -vet=off -v -count=1 -timeout 90m -tags failover -run SideBySide ./bench/failover $(FAILOVERFLAGS)
 
 # Only the rows that compare this tree with PREVIOUS.
 PREVIOUSROWS ?= previous

@@ -1,0 +1,132 @@
+//go:build failover
+
+package failover
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/netns"
+	"limitd/internal/testutil/testenv"
+)
+
+var (
+	rounds    = flag.Int("rounds", 5, "the number of runs for each fault, from 1 to 25")
+	detection = flag.Duration("detection", 300*time.Millisecond, "the silence after which Valkey and its client suspect a server, from 100ms to 3s")
+	publish   = flag.Bool("publish", false, "write the results to README.md and answers.svg")
+)
+
+func TestMain(m *testing.M) { framework.Main(m) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestSideBySide(t *testing.T) {
+	if *rounds < 1 || *rounds > 25 || *detection < 100*time.Millisecond || *detection > 3*time.Second {
+		t.Fatal("-rounds must be from 1 to 25, and -detection from 100ms to 3s")
+	}
+	framework.NeedNodeJS(t, "bench/failover")
+	for _, program := range []string{"node22", "valkey-server", "nft"} {
+		testenv.Program(t, program)
+	}
+	origin := fmt.Sprintf("\nCommit %s, Valkey %s, %d cores, %d runs of each, detection after %v.\n",
+		strings.TrimSpace(framework.MustRun(t, ".", "git", "describe", "--always", "--dirty")),
+		strings.TrimPrefix(strings.Fields(framework.MustRun(t, ".", "valkey-server", "--version"))[2], "v="),
+		runtime.NumCPU(), *rounds, *detection)
+
+	var all report
+	for range *rounds {
+		for _, f := range faults {
+			for i, calls := range runAll(t, f.name, f.apply) {
+				if len(calls) == 0 {
+					t.Fatalf("%s: %s was not measured", f.name, stores[i].name)
+				}
+				all.add(f.name, stores[i].name, calls)
+				if wrong := len(calls) - calls.count(exact); stores[i].kind == "limitd" && wrong > 0 {
+					t.Errorf("%s: %d calls on limitd were not answered and counted once", f.name, wrong)
+				}
+			}
+		}
+	}
+	results := all.tables() + origin
+	fmt.Print(results)
+	if *publish {
+		const marker = "<!-- make bench-failover writes the rest of this page. -->\n"
+		method, _, _ := strings.Cut(framework.ReadText(t, "README.md"), marker)
+		must(t, os.WriteFile("README.md", []byte(method+marker+results), 0o644))
+		must(t, os.WriteFile("answers.svg", []byte(all.chart()), 0o644))
+	}
+}
+
+// runAll starts all stores, and applies a fault to them at the same time, so that they share the machine's noise.
+func runAll(t *testing.T, name string, apply fault) []run {
+	runs := make([]run, len(stores))
+	var starting, running sync.WaitGroup
+	starting.Add(len(stores))
+	for i, side := range stores {
+		running.Go(func() {
+			started := sync.OnceFunc(starting.Done)
+			defer started()
+			t.Run(name+"/"+side.kind, func(t *testing.T) {
+				s := &store{t: t, lan: netns.NewLAN(t)}
+				side.start(s)
+				s.roles()
+				finish := startCaller(s, side.kind)
+				started()
+				starting.Wait()
+				time.Sleep(2 * time.Second)
+
+				primary, replicas := s.roles()
+				began := time.Now()
+				apply(s, primary, replicas)
+				time.Sleep(max(time.Second, chartTo*time.Millisecond-time.Since(began)))
+				runs[i] = finish(began)
+			})
+		})
+	}
+	running.Wait()
+	return runs
+}
+
+// startCaller runs caller.ts. finish stops it, and returns the calls from a second before the fault.
+func startCaller(s *store, kind string) (finish func(fault time.Time) run) {
+	script, err := filepath.Abs("caller.ts")
+	must(s.t, err)
+	file := filepath.Join(s.t.TempDir(), "calls.json")
+	args := []string{"node22", script, kind, fmt.Sprint(detection.Milliseconds()), fmt.Sprint(callRate), file}
+	caller := s.lan.Hub.Start(nil, append(args, s.entries...)...)
+	caller.AwaitLog("calling\n")
+
+	return func(fault time.Time) (calls run) {
+		caller.Terminate()
+		var all run
+		must(s.t, json.Unmarshal([]byte(framework.ReadText(s.t, file)), &all))
+		errs := map[string]int{}
+		for _, c := range all {
+			c.Due -= float64(fault.UnixMilli())
+			c.Ended -= float64(fault.UnixMilli())
+			if c.Due < chartFrom {
+				continue
+			}
+			calls = append(calls, c)
+			if c.Error != "" {
+				errs[c.Error]++
+			}
+		}
+		s.t.Logf("%s: pause %.2f s, %d forgotten, %d double charges, errors: %v", kind, calls.pause(), calls.count(forgotten), calls.count(doubled), errs)
+		return calls
+	}
+}
