@@ -3,6 +3,7 @@
 package failover
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -21,7 +21,8 @@ import (
 
 var (
 	rounds    = flag.Int("rounds", 5, "the number of runs for each fault, from 1 to 25")
-	detection = flag.Duration("detection", 300*time.Millisecond, "the silence after which Valkey and its client suspect a server, from 100ms to 3s")
+	detection = flag.Duration("detection", 0, "the silence after which Valkey suspects a server, up to 3s; 0 takes each store's own")
+	logs      = flag.Bool("logs", false, "print the servers' logs")
 	publish   = flag.Bool("publish", false, "write the results to README.md and answers.svg")
 )
 
@@ -35,35 +36,38 @@ func must(t *testing.T, err error) {
 }
 
 func TestSideBySide(t *testing.T) {
-	if *rounds < 1 || *rounds > 25 || *detection < 100*time.Millisecond || *detection > 3*time.Second {
-		t.Fatal("-rounds must be from 1 to 25, and -detection from 100ms to 3s")
+	if *rounds < 1 || *rounds > 25 || *detection < 0 || *detection > 3*time.Second {
+		t.Fatal("-rounds must be from 1 to 25, and -detection from 0 to 3s")
+	}
+	if *publish && *detection != 0 {
+		t.Fatal("README.md describes the default settings, so leave out -publish or -detection")
 	}
 	framework.NeedNodeJS(t, "bench/failover")
 	for _, program := range []string{"node22", "valkey-server", "nft"} {
 		testenv.Program(t, program)
 	}
-	origin := fmt.Sprintf("\nCommit %s, Valkey %s, %d cores, %d runs of each, detection after %v.\n",
+	origin := fmt.Sprintf("\nCommit %s, Valkey %s, %d cores, %d runs of each.\n",
 		strings.TrimSpace(framework.MustRun(t, ".", "git", "describe", "--always", "--dirty")),
 		strings.TrimPrefix(strings.Fields(framework.MustRun(t, ".", "valkey-server", "--version"))[2], "v="),
-		runtime.NumCPU(), *rounds, *detection)
+		runtime.NumCPU(), *rounds)
 
 	var all report
 	for range *rounds {
 		for _, f := range faults {
-			for i, calls := range runAll(t, f.name, f.apply) {
-				if len(calls) == 0 {
-					t.Fatalf("%s: %s was not measured", f.name, stores[i].name)
-				}
-				all.add(f.name, stores[i].name, calls)
-				if wrong := len(calls) - calls.count(exact); stores[i].kind == "limitd" && wrong > 0 {
-					t.Errorf("%s: %d calls on limitd were not answered and counted once", f.name, wrong)
-				}
+			for _, side := range sides {
+				t.Run(f.name+"/"+side.kind, func(t *testing.T) {
+					calls := measure(t, side, f.apply)
+					all.add(f.name, side.name, calls)
+					if wrong := len(calls) - calls.count(exact); side.kind == "limitd" && wrong > 0 {
+						t.Errorf("%d calls were not answered and counted once", wrong)
+					}
+				})
 			}
 		}
 	}
 	results := all.tables() + origin
 	fmt.Print(results)
-	if *publish {
+	if *publish && !t.Failed() {
 		const marker = "<!-- make bench-failover writes the rest of this page. -->\n"
 		method, _, _ := strings.Cut(framework.ReadText(t, "README.md"), marker)
 		must(t, os.WriteFile("README.md", []byte(method+marker+results), 0o644))
@@ -71,34 +75,19 @@ func TestSideBySide(t *testing.T) {
 	}
 }
 
-// runAll starts all stores, and applies a fault to them at the same time, so that they share the machine's noise.
-func runAll(t *testing.T, name string, apply fault) []run {
-	runs := make([]run, len(stores))
-	var starting, running sync.WaitGroup
-	starting.Add(len(stores))
-	for i, side := range stores {
-		running.Go(func() {
-			started := sync.OnceFunc(starting.Done)
-			defer started()
-			t.Run(name+"/"+side.kind, func(t *testing.T) {
-				s := &store{t: t, lan: netns.NewLAN(t)}
-				side.start(s)
-				s.roles()
-				finish := startCaller(s, side.kind)
-				started()
-				starting.Wait()
-				time.Sleep(2 * time.Second)
+// measure starts a store, and takes it through a fault.
+func measure(t *testing.T, side side, apply fault) run {
+	s := &store{t: t, lan: netns.NewLAN(t), detection: cmp.Or(*detection, side.detection)}
+	side.start(s)
+	s.roles()
+	finish := startCaller(s, side.kind)
+	time.Sleep(2 * time.Second)
 
-				primary, replicas := s.roles()
-				began := time.Now()
-				apply(s, primary, replicas)
-				time.Sleep(max(time.Second, chartTo*time.Millisecond-time.Since(began)))
-				runs[i] = finish(began)
-			})
-		})
-	}
-	running.Wait()
-	return runs
+	primary, replicas := s.roles()
+	began := time.Now()
+	apply(s, primary, replicas)
+	time.Sleep(max(time.Second, chartTo*time.Millisecond-time.Since(began)))
+	return finish(began)
 }
 
 // startCaller runs caller.ts. finish stops it, and returns the calls from a second before the fault.
@@ -106,7 +95,7 @@ func startCaller(s *store, kind string) (finish func(fault time.Time) run) {
 	script, err := filepath.Abs("caller.ts")
 	must(s.t, err)
 	file := filepath.Join(s.t.TempDir(), "calls.json")
-	args := []string{"node22", script, kind, fmt.Sprint(detection.Milliseconds()), fmt.Sprint(callRate), file}
+	args := []string{"node22", script, kind, fmt.Sprint(s.detection.Milliseconds()), fmt.Sprint(callRate), file}
 	caller := s.lan.Hub.Start(nil, append(args, s.entries...)...)
 	caller.AwaitLog("calling\n")
 

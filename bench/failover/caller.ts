@@ -20,6 +20,7 @@ function connect(): Redis | Cluster {
     case 'limitd':
       return new Redis({ host: hosts[0], port: 6380, password: 'pw' });
     case 'cluster':
+    case 'cluster-wait':
       return new Cluster(hosts.map((host) => ({ host, port: 6379 })), {
         redisOptions: tuned,
         maxRedirections: patienceMs / retryMs,
@@ -34,6 +35,7 @@ function connect(): Redis | Cluster {
         name: 'limits',
         sentinels: hosts.map((host) => ({ host, port: 6379 })),
         failoverDetector: true,
+        socketTimeout: 3 * timeout, // the detector comes first, and a planned failover pauses writes
         sentinelCommandTimeout: timeout,
         retryStrategy: () => retryMs,
         reconnectOnError: (error) => error.message.includes('READONLY') && 2, // 2: send the command again
@@ -42,35 +44,51 @@ function connect(): Redis | Cluster {
 }
 
 const client = connect();
-let closes = 0;
 client.on('error', () => {});
-client.on('close', () => closes++);
 const limiter = new RateLimiterRedis({ storeClient: client, keyPrefix: '{limits}', points: 1e6, duration: 3600 });
 const now = () => performance.timeOrigin + performance.now();
+
+// WAIT covers only the writes of its own connection, and ioredis does not say which one has answered.
+const lastSentOn = new Map<string, Redis>();
+if (kind === 'cluster-wait') {
+  client.on('+node', (node: Redis) => {
+    const send = node.sendCommand.bind(node);
+    node.sendCommand = (command, stream) => {
+      if (command.name.startsWith('eval')) lastSentOn.set(String(command.args[2]), node);
+      return send(command, stream);
+    };
+  });
+}
+const replicated = (key: number) => lastSentOn.get(limiter.getKey(key))!.wait(1, 0).then(() => true, () => false);
 
 /** Returns false if the attempt must be repeated. On limitd, none is. */
 async function attempt(key: number): Promise<boolean> {
   try {
     await limiter.consume(key);
-    if (kind !== 'sentinel-wait') return true;
-    // WAIT covers only the writes of its own connection.
-    const before = closes;
-    await client.wait(1, 0);
-    return closes === before;
+    return kind !== 'cluster-wait' || await replicated(key);
   } catch (error) {
-    if (kind !== 'limitd' && /NOREPLICAS|UNBLOCKED|WAIT cannot/.test(String(error))) return false;
+    if (kind !== 'limitd' && String(error).includes('NOREPLICAS')) return false;
     throw error;
   }
 }
 
-async function consume(key: number, deadline: number): Promise<string> {
-  if (await attempt(key)) return '';
+let probing: Promise<void> | undefined;
+
+/** Resolves when the store takes writes. Waiting calls share it, because their retries would slow the failover. */
+async function probe(): Promise<void> {
   await sleep(retryMs);
-  return now() < deadline ? consume(key, deadline) : 'no answer';
+  await limiter.consume('probe').catch(probe);
+  probing = undefined;
+}
+
+async function consume(key: number): Promise<string> {
+  if (await attempt(key)) return '';
+  await (probing ??= probe());
+  return consume(key);
 }
 
 async function call(key: number, due: number) {
-  const error = await Promise.race([consume(key, due + patienceMs).catch(String), sleep(patienceMs, 'no answer')]);
+  const error = await Promise.race([consume(key).catch(String), sleep(patienceMs, 'no answer')]);
   return { due, ended: now(), error };
 }
 

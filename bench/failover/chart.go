@@ -46,7 +46,7 @@ func (r *report) chart() string {
 	width := labelWidth + len(r.faults)*panelWidth
 	bottom := headHeight + len(r.stores)*panelHeight
 	var c canvas
-	fmt.Fprintf(&c, "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 %d %d' width='%[1]d' font-family='Helvetica, Arial, sans-serif' font-size='11' fill='#222'>\n", width, bottom+20)
+	fmt.Fprintf(&c, "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 %d %d' width='%[1]d' height='%[2]d' font-family='Helvetica, Arial, sans-serif' font-size='11' fill='#222'>\n", width, bottom+20)
 	c.WriteString("<rect width='100%' height='100%' fill='#fff'/>\n")
 	c.text(10, 22, bold, fmt.Sprintf("Answers over time, at %d calls a second. A gap is a pause.", callRate))
 	for o, entry := range legend {

@@ -41,6 +41,9 @@ func (r *report) tables() string {
 		fmt.Fprintf(&b, "\n| %s | Longest pause, s | Failed calls | Forgotten counts | Double charges |\n|---|---|---|---|---|\n", fault)
 		for _, store := range r.stores {
 			runs := r.runs[[2]string{fault, store}]
+			if len(runs) == 0 {
+				continue // all have failed
+			}
 			fmt.Fprintf(&b, "| %s | %s |", store, spread("%.2f", runs, run.pause))
 			for _, o := range []outcome{failed, forgotten, doubled} {
 				fmt.Fprintf(&b, " %s |", spread("%d", runs, func(r run) int { return r.count(o) }))

@@ -15,15 +15,19 @@ import (
 	"limitd/e2e/framework/netns"
 )
 
-// stores lists the sides of the comparison. kind selects the client's settings in caller.ts.
-var stores = []struct {
-	name, kind string
-	start      func(*store)
-}{
-	{"limitd", "limitd", (*store).startLimitd},
-	{"Sentinel", "sentinel", (*store).startSentinel},
-	{"Sentinel + WAIT", "sentinel-wait", (*store).startSentinel},
-	{"Valkey Cluster", "cluster", (*store).startCluster},
+// side is one side of the comparison.
+type side struct {
+	name      string
+	kind      string // selects the client's settings in caller.ts
+	start     func(*store)
+	detection time.Duration // the silence after which Valkey suspects a server
+}
+
+var sides = []side{
+	{"limitd", "limitd", (*store).startLimitd, 0},
+	{"Valkey Cluster", "cluster", (*store).startCluster, 300 * time.Millisecond},
+	{"Cluster + WAIT", "cluster-wait", (*store).startCluster, 300 * time.Millisecond},
+	{"Sentinel", "sentinel", (*store).startSentinel, time.Second},
 }
 
 // server is a process on a host of its own.
@@ -36,13 +40,14 @@ type server struct {
 
 // store is a deployment on a network of its own. The application runs on the hub.
 type store struct {
-	t       *testing.T
-	lan     *netns.LAN
-	copies  []*server // the three that have the counts
-	entries []string  // the hosts that the client is given
+	t         *testing.T
+	lan       *netns.LAN
+	detection time.Duration
+	copies    []*server // the three that have the counts
+	entries   []string  // the hosts that the client is given
 
 	isPrimary func(*server) bool
-	healthy   func() bool            // all copies are up to date, and a failover is possible
+	healthy   func() bool             // all copies are up to date, and a failover is possible
 	handOver  func(successor *server) // what an operator does before stopping the primary
 }
 
@@ -50,7 +55,11 @@ func (s *store) add(name, port, password string, start func(*netns.Host) *framew
 	host := s.lan.Add(name + ".test")
 	client := redis.NewClient(&redis.Options{Addr: host.Name + ":" + port, Password: password, Dialer: s.lan.Dial, DialerRetries: 1, Protocol: 2})
 	s.t.Cleanup(func() { client.Close() })
-	return &server{start(host), host, framework.Client{T: s.t, Client: client}, func() *framework.Process { return start(host) }}
+	n := &server{start(host), host, framework.Client{T: s.t, Client: client}, func() *framework.Process { return start(host) }}
+	if *logs {
+		s.t.Cleanup(func() { s.t.Logf("%s printed:\n%s", name, n.Out) })
+	}
+	return n
 }
 
 // ask returns a command's reply or its error, as text.
@@ -146,9 +155,9 @@ func (s *store) startSentinel() {
 
 	settings := fmt.Sprintf(`sentinel monitor limits %s 6379 2
 sentinel down-after-milliseconds limits %d
-sentinel failover-timeout limits 2000
+sentinel failover-timeout limits 4000
 sentinel parallel-syncs limits 2
-`, first.host.IP, detection.Milliseconds())
+`, first.host.IP, s.detection.Milliseconds())
 	var sentinels []*server
 	for _, name := range []string{"x", "y", "z"} {
 		n := s.addValkey(name, settings, "--sentinel")
@@ -178,7 +187,7 @@ cluster-node-timeout %d
 cluster-replica-validity-factor 0
 cluster-require-full-coverage no
 cluster-allow-replica-migration no
-`, detection.Milliseconds())
+`, s.detection.Milliseconds())
 	var all []*server
 	for i, name := range []string{"a", "b", "c", "x", "y"} {
 		n := s.addValkey(name, settings)
