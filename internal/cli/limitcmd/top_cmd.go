@@ -103,7 +103,7 @@ func formatTop(before, o topSample, rows int) string {
 	}
 	fmt.Fprintf(w, "%.1f allowed/s, %.1f denied/s (%s), %.1f scripts and data commands/s. Counts cover the last 5 to 10 minutes.\n", o.Allowed, o.Denied, denialShare(o.Allowed, o.Denied), o.Commands)
 	if o.Commands > 0 {
-		fmt.Fprintln(w, "limitd cannot know which calls a Redis library denies, so those are not counted as denied.")
+		fmt.Fprintln(w, "limitd cannot know which calls a Redis library denies, so its calls count as neither allowed nor denied.")
 	}
 	if o.Conflicts != nil {
 		fmt.Fprintf(w, "CONFLICT: nodes with another history are running (%s); see `limitd cluster nodes`\n", strings.Join(o.Conflicts, ", "))

@@ -54,13 +54,14 @@ async function binary() {
   await see("#key-list", "gone");
 }
 
-// One decision of limitd's own does not make the library's denials known.
+// One decision of limitd's own does not make the library's decisions known.
 async function mixed() {
   const reply = await page.request.post(`${process.argv[3]}/v1/take`, { data: { key: "own", limit: "5/1h" } });
   assert.equal(reply.status(), 200);
   await page.goto(process.argv[3]);
   await see("#share:visible", "unknown");
   await see("#denied:visible", "unknown");
+  await see("#allowed:visible", /^(unknown|≥)/);
 }
 
 try {

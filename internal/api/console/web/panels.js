@@ -16,8 +16,8 @@ export function showHealth(label, tone, detail = "") {
   show("banner", detail);
 }
 
-/** A library decides in its own code, so limitd counts only some of the denials. @param {number} denied */
-const lowerBound = (denied) => (denied > 0 ? `≥${count(denied)}` : "unknown");
+/** A library decides in its own code, so limitd counts only some of the decisions. @param {number} rate */
+const lowerBound = (rate) => (rate > 0 ? `≥${count(rate)}` : "unknown");
 
 /** @param {Overview} o */
 export function render(o) {
@@ -25,10 +25,11 @@ export function render(o) {
   const { errors, p99, calls } = gauges.read(o.nodes);
   showHealth(...health(o, calls));
   show("shard", o.shard ? `Shard ${o.shard.number}` : "");
-  show("allowed", count(o.allowed_per_second));
   const hasCommands = o.nodes.some((n) => n.history?.commands.some(Boolean));
   const share = hasCommands ? "unknown" : percent(o.denied_per_second, o.allowed_per_second + o.denied_per_second);
-  show("denied", hasCommands ? lowerBound(o.denied_per_second) : count(o.denied_per_second));
+  const rate = hasCommands ? lowerBound : count;
+  show("allowed", rate(o.allowed_per_second));
+  show("denied", rate(o.denied_per_second));
   // Calls that fail are neither allowed nor denied, so a share would look healthy.
   show("share", o.problem ? badge("Not deciding", "bad") : share);
   show("errors", errors ? errorRate(errors) : "–");
