@@ -19,12 +19,28 @@ build() {
 	env GOOS="${1%/*}" GOARCH="${1#*/}" $RELEASE_BUILD -o "$2" ./cmd/limitd
 }
 
+# missing_links prints the paths that the pages in the working directory link to, and that it lacks.
+missing_links() {
+	find . -name '*.md' -exec grep -HoE '\]\([^):# ]+[#)]' {} + | sed -E 's|[^/]*:\]\((.*).$|\1|' |
+		sed -E -e :up -e 's|/[^/.][^/]*/\.\./|/|' -e 't up' | sort -u |
+		while read -r path; do [ -e "$path" ] || echo "$path"; done
+}
+
+# manual DIR copies the manual and its examples into DIR, with every file that their links lead to.
+manual() {
+	mkdir "$1"
+	paths='README.md cluster.example.toml docs/*.md examples/admin.sh examples/gateways examples/policies
+		deploy/aws deploy/monitoring deploy/package'
+	while [ -n "$paths" ]; do
+		tar -cf "$stage/part.tar" --exclude node_modules --exclude __pycache__ --exclude .env $paths
+		tar -xof "$stage/part.tar" -C "$1"
+		paths=$(cd "$1" && missing_links)
+	done
+	chmod -R u=rwX,go=rX "$1"
+}
+
 packages() {
-	mkdir "$stage/deploy" "$stage/examples"
-	cp -R LICENSE README.md CHANGELOG.md cluster.example.toml docs "$stage"
-	rm -r "$stage/docs/site"
-	cp -R examples/admin.sh examples/gateways examples/policies "$stage/examples"
-	cp -R deploy/aws deploy/monitoring deploy/package "$stage/deploy"
+	manual "$stage/manual"
 	owner='--uid 0 --gid 0' # BSD tar
 	if tar --version | grep -q GNU; then owner='--owner=0 --group=0'; fi
 
@@ -33,7 +49,7 @@ packages() {
 		arch=${platform#*/}
 		name=${prefix}_${os}_$arch
 		build "$platform" "$stage/limitd"
-		(cd "$stage" && tar $owner --numeric-owner -czf - -- *) >"$name.tar.gz"
+		(cd "$stage/manual" && tar $owner --numeric-owner -czf - -C .. limitd -C manual -- *) >"$name.tar.gz"
 		echo "created archive: $name.tar.gz"
 		[ "$os" = linux ] || continue
 		for format in deb rpm; do

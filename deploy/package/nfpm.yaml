@@ -18,8 +18,7 @@ contents:
   - {src: deploy/package/backup.env, dst: /etc/limitd/backup.env, type: config|noreplace, file_info: {mode: 0600}}
   - {src: deploy/package/proxy.env, dst: /etc/limitd/proxy.env, type: config|noreplace, file_info: {mode: 0600}}
   - {src: LICENSE, dst: /usr/share/doc/limitd/copyright, file_info: {mode: 0644}}
-  - {src: cluster.example.toml, dst: /usr/share/doc/limitd/cluster.example.toml, file_info: {mode: 0644}}
-  - {src: docs/*.md, dst: /usr/share/doc/limitd/docs/, file_info: {mode: 0644}}
+  - {src: "${STAGE}/manual/", dst: /usr/share/doc/limitd, type: tree, expand: true}
   - {src: deploy/monitoring/alerts.yml, dst: /usr/share/limitd/alerts.yml, file_info: {mode: 0644}}
   - {src: deploy/monitoring/dashboard.json, dst: /usr/share/limitd/dashboard.json, file_info: {mode: 0644}}
 scripts:

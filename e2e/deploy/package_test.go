@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 )
 
 func TestDeployPackages(t *testing.T) {
@@ -16,6 +17,8 @@ func TestDeployPackages(t *testing.T) {
 	deb, root := distFile(t, ".deb"), t.TempDir()
 	framework.MustRun(t, root, "dpkg-deb", "-x", deb, ".")
 	framework.MustRun(t, root, "tar", "-xzf", distFile(t, ".tar.gz"))
+	pages.CheckLinks(t, root+"/README.md", root+"/usr/share/doc/limitd/README.md")
+	pages.CheckLinks(t, strings.Fields(framework.MustRun(t, root, "find", root, "-name", "*.md"))...)
 	framework.MustRun(t, "../..", "make", "install", "PREFIX="+root+"/a prefix")
 	version := strings.TrimSpace(framework.MustRun(t, root, "dpkg-deb", "-f", deb, "Version"))
 	for _, bin := range []string{"/usr/bin/limitd", "/limitd", "/a prefix/bin/limitd"} {
