@@ -1,4 +1,4 @@
-# Three nodes without persistent volumes; see docs/kubernetes-deployment.md. It needs Kubernetes 1.30 or
+# Three nodes without persistent volumes; see deploy/discover/README.md. It needs Kubernetes 1.30 or
 # later, machines in three zones, and a Secret named limitd with the keys cluster-secret and password.
 apiVersion: v1
 kind: Service

@@ -23,7 +23,7 @@ import (
 
 var ratelimitProgram = flag.String("reference", "", "the `PROGRAM` of envoyproxy/ratelimit")
 
-// ratelimitGuide is a cluster with TLS and the user of docs/envoy-gateway.md.
+// ratelimitGuide is a cluster with TLS and the user of examples/gateways/envoy-gateway.md.
 type ratelimitGuide struct {
 	*framework.Cluster
 	caFile string
@@ -34,7 +34,7 @@ func startRatelimitGuide(t *testing.T) ratelimitGuide {
 	if *ratelimitProgram == "" {
 		t.Fatal("name the program with -reference, as .ci/suites envoy does")
 	}
-	page := framework.ReadText(t, "../../docs/envoy-gateway.md")
+	page := framework.ReadText(t, "../../examples/gateways/envoy-gateway.md")
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(page, -1)
 	var values struct{ Config string }
 	if err := yaml.Unmarshal([]byte(blocks[0][1]), &values); err != nil {

@@ -93,7 +93,7 @@ func withRateLimits(t *testing.T, yaml string) string {
 func TestDeployEnvoyChargesAfterwards(t *testing.T) {
 	envoy.InOwnNetwork(t, func(t *testing.T) {
 		serveApp(t, completions(t, nil))
-		_, section, _ := strings.Cut(framework.ReadText(t, "../../docs/envoy.md"), "\n## Charge without a hold\n")
+		_, section, _ := strings.Cut(framework.ReadText(t, "../../examples/gateways/README.md"), "\n## Charge without a hold\n")
 		block := func(language string) string {
 			return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(section)[1]
 		}

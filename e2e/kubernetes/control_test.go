@@ -41,7 +41,7 @@ func configureControlPlane() error {
 	ca := testcert.NewCA(state(), "ca")
 	ca.Issue("api", time.Now().Add(24*time.Hour), controlIP)
 	token := rand.Text()
-	briefTTL, err := guideText("Outages and restarts", "corefile")
+	briefTTL, err := guideText("Shorten the DNS cache", "corefile")
 	if err != nil {
 		return err
 	}

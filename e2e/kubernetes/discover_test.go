@@ -14,7 +14,7 @@ import (
 
 const discovering = "pods --selector app=limitd"
 
-// deployment is the Deployment of docs/kubernetes-deployment.md, under a load through a proxy.
+// deployment is the Deployment of deploy/discover/README.md, under a load through a proxy.
 type deployment struct {
 	*namespace
 	load   *load

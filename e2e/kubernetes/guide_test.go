@@ -16,7 +16,7 @@ type block struct{ section, language, text string }
 
 var guide = sync.OnceValues(func() (blocks []block, err error) {
 	var pages string
-	for _, name := range []string{"kubernetes-deployment.md", "kubernetes.md", "kubernetes-settings.md", "kubernetes-secrets.md", "kubernetes-volumes.md", "shards.md"} {
+	for _, name := range []string{"../deploy/discover/README.md", "../deploy/helm/README.md", "kubernetes.md", "kubernetes-volumes.md", "shards.md"} {
 		page, err := os.ReadFile("../../docs/" + name)
 		if err != nil {
 			return nil, err

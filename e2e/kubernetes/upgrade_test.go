@@ -215,7 +215,7 @@ func TestFailedInstall(t *testing.T) {
 	t.Parallel()
 	ns := newNamespace(t)
 	ns.refused(install+wrongTag, "limitd-check")
-	ns.want(ns.follow("Upgrade", "events"), "limitd:typo", "DeadlineExceeded")
+	ns.want(ns.follow("If the upgrade's Job fails", "events"), "limitd:typo", "DeadlineExceeded")
 	ns.refused(upgrade+" --set image.tag=,upgradeCheck.timeoutSeconds=180"+typo, "levle")
 
 	// With one machine, the check passes and two pods cannot be scheduled.

@@ -78,7 +78,7 @@ func TestChangedLogin(t *testing.T) {
 		ns.sh(`kubectl patch secret limitd --patch '{"stringData": {"password": "` + password + `"}}'`)
 	}
 	replace("unknown-to-the-pods")
-	ns.refused(upgrade+restartPods, "WRONGPASS", "kubernetes-secrets.md", skipCheck)
+	ns.refused(upgrade+restartPods, "WRONGPASS", "kubernetes.md", skipCheck)
 	ns.refused(ns.rollBack("1"), "WRONGPASS", skipHooks)
 	ns.sh("helm rollback limitd 1 --no-hooks")
 	replace(old)

@@ -65,7 +65,7 @@ func importCleansUpARehearsal(t *testing.T, im importRun) {
 		t.Errorf("no warning in %q", stderr)
 	}
 	im.wantError("needs --replace", append(args, "--prune")...)
-	_, section, _ := strings.Cut(framework.ReadText(t, "../../docs/migrate-reference.md"), "### After a rehearsal")
+	_, section, _ := strings.Cut(framework.ReadText(t, "../../docs/mirror.md"), "### After a rehearsal")
 	args = append(args, strings.Fields(regexp.MustCompile(`--match \S+(.*)`).FindStringSubmatch(section)[1])...)
 	im.want(0, "deleted=2 replaced=1", append(args, "--dry-run")...)
 	im.want(0, "deleted=2 replaced=1", args...)

@@ -257,7 +257,7 @@ func importReadsACluster(t *testing.T, im importRun) {
 	im.want(2, "skipped=1", "redis://"+addrs[0], "--match", "*moving")
 }
 
-// The user has the permissions that docs/migrate-reference.md lists, so a write to the source would fail.
+// The user has the permissions that docs/mirror.md lists, so a write to the source would fail.
 func importLogsIn(t *testing.T, im importRun) {
 	ca := testcert.NewCA(t.TempDir(), "ca")
 	cert, secure := ca.Issue("redis", time.Now().Add(time.Hour), "127.0.0.1"), framework.Addr(framework.ReservePorts(t, 1)[0])

@@ -218,7 +218,7 @@ func TestLibrariesRedissonThroughTheProxy(t *testing.T) {
 // startManualsBalancer runs the HAProxy of docs/clients.md in front of three nodes, and returns its address.
 func startManualsBalancer(t *testing.T, c *framework.Cluster, password string) string {
 	front := framework.Addr(framework.ReservePorts(t, 1)[0])
-	config := regexp.MustCompile("(?s)```haproxy\n(.*?)```").FindStringSubmatch(framework.ReadText(t, "../../docs/clients.md"))[1]
+	config := regexp.MustCompile("(?s)```haproxy\n(.*?)```").FindStringSubmatch(framework.ReadText(t, "../../examples/clients/README.md"))[1]
 	config = strings.NewReplacer(framework.Addr(6380), front, framework.Addr(6381), c.Nodes[0].Addr, framework.Addr(6382), c.Nodes[1].Addr, framework.Addr(6383), c.Nodes[2].Addr).Replace(config)
 	config = strings.NewReplacer("# tcp-check", "tcp-check", "PASSWORD", password).Replace(config)
 	framework.LaunchProgram(t, testenv.Program(t, "haproxy"), nil, t.TempDir(), "haproxy", "-db", "-f", framework.TempFile(t, "haproxy.cfg", config))

@@ -53,7 +53,7 @@ func documentedPatterns(t *testing.T, driverName string) (patterns []string) {
 	if driverName == "glide" {
 		driverName = "rate-limiter-flexible"
 	}
-	_, table, _ := strings.Cut(framework.ReadText(t, "../../docs/migrate-reference.md"), "## Key patterns")
+	_, table, _ := strings.Cut(framework.ReadText(t, "../../docs/mirror.md"), "## Key patterns")
 	for words := strings.Split(driverName, ","); len(words) > 0; words = words[:len(words)-1] {
 		if _, row, found := strings.Cut(table, "\n| "+strings.Join(words, " ")+" | "); found {
 			cell, _, _ := strings.Cut(row, " |")

@@ -102,7 +102,7 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 			}
 			c.StartAll()
 			front := pages.StartProxy(t, c)
-			properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(framework.ReadText(t, "../../docs/libraries.md"))[1]
+			properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(framework.ReadText(t, "../../examples/clients/libraries.md"))[1]
 			properties = strings.NewReplacer("6380", framework.PortOf(front), "PASSWORD", password).Replace(properties)
 			site := startSpring(t, program, append(strings.Fields(properties), "app="+app.URL)...)
 			leader := c.Leader()

@@ -55,7 +55,7 @@ func TestLiteLLMExample(t *testing.T) {
 func TestLiteLLMSubclassOfTheManual(t *testing.T) {
 	g := newCallbackRig(t)
 	g.apply(t, `policy.litellm.rule = [{ name = "trial", by = "key", when = { plan = "trial" }, limits = "log:1/1h" }]`)
-	blocks := pages.Snippets(t, "litellm.md")
+	blocks := pages.Snippets(t, "../examples/gateways/README.md")
 	tiers := framework.TempFile(t, "tiers.py", blocks[slices.IndexFunc(blocks, func(s pages.Snippet) bool { return s.Language == "python" })].Code)
 	source, _ := filepath.Abs("../../sdk/python/src")
 	hooks, _ := filepath.Abs("testdata/litellm")

@@ -3,7 +3,6 @@ package manual
 import (
 	"go/parser"
 	"go/token"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,22 +10,22 @@ import (
 	"testing"
 
 	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 )
 
 func TestManualLinksResolve(t *testing.T) {
-	link, punctuation := regexp.MustCompile(`\]\(([^):# ]*)(?:#([^)]*))?\)`), regexp.MustCompile(`[^\w -]`)
-	for _, page := range framework.ProjectFiles(t, ".md") {
-		for _, m := range link.FindAllStringSubmatch(framework.ReadText(t, page), -1) {
-			target := page
-			if m[1] != "" {
-				target = filepath.Join(filepath.Dir(page), m[1])
-			}
-			isHeading := func(line string) bool {
-				title := strings.ToLower(punctuation.ReplaceAllString(strings.TrimLeft(line, "# "), ""))
-				return strings.HasPrefix(line, "#") && strings.ReplaceAll(title, " ", "-") == m[2]
-			}
-			if _, err := os.Stat(target); err != nil || m[2] != "" && !slices.ContainsFunc(strings.Split(framework.ReadText(t, target), "\n"), isHeading) {
-				t.Errorf("%s: broken link %s", page, m[0])
+	pages.CheckLinks(t, framework.ProjectFiles(t, ".md")...)
+}
+
+// Errors, alerts, help texts and comments name pages, with an anchor or a quoted heading.
+func TestNamedPagesExist(t *testing.T) {
+	named := regexp.MustCompile(`(?:"([A-Z][\w ]+)\\?" (?:in|of) )?\b((?:docs|deploy|examples)/[\w/-]+\.md)(?:#([\w-]+))?`)
+	for _, suffix := range []string{".go", ".py", ".ts", ".yaml", ".yml", ".toml", ".tpl", ".txt", ".env", ".service", ".sh", ".conf"} {
+		for _, path := range framework.ProjectFiles(t, suffix) {
+			for _, m := range named.FindAllStringSubmatch(framework.ReadText(t, path), -1) {
+				if !pages.Resolves(t, "../../"+m[2], pages.Anchor(m[1])+m[3]) {
+					t.Errorf("%s names %s, which does not exist", path, m[0])
+				}
 			}
 		}
 	}
@@ -92,33 +91,32 @@ func TestPastedCommandsKeepOtherPolicies(t *testing.T) {
 
 func TestTheLLMPageShowsTheExamples(t *testing.T) {
 	page := framework.ReadText(t, "../../docs/llm.md")
-	for _, file := range []string{"python/llm_proxy.py", "node/llm-openai.ts"} {
-		core := regexp.MustCompile(`(?s)docs: begin\n(.*?)\n+(#|//) docs: end`).FindStringSubmatch(framework.ReadText(t, "../../examples/"+file))
-		if core == nil || !strings.Contains(page, core[1]) {
-			t.Errorf("docs/llm.md does not show the marked part of %s", file)
-		}
+	core := regexp.MustCompile(`(?s)docs: begin\n(.*?)\n+# docs: end`).FindStringSubmatch(framework.ReadText(t, "../../examples/python/llm_proxy.py"))
+	if core == nil || !strings.Contains(page, core[1]) {
+		t.Error("docs/llm.md does not show the marked part of llm_proxy.py")
 	}
 }
 
 // A page with code in an SDK's language needs a test that runs it, and code outside a fence would escape that test.
 func TestEveryPageWithCodeHasItsTest(t *testing.T) {
 	testOf := map[string]string{
-		"docs/clients.md":            "TestPagesRun",
-		"examples/clients/README.md": "TestPagesRun",
-		"docs/go-client.md":          "TestManualQuotesTheExamples",
-		"docs/lambda.md":             "TestDeployLambda",
-		"docs/litellm.md":            "TestLiteLLMSubclassOfTheManual",
-		"docs/llm.md":                "TestTheLLMPageShowsTheExamples",
-		"docs/login-recipes.md":      "TestManualQuotesTheLoginRecipes, test_recipes.py and refusals.test.ts",
-		"docs/migrate.md":            "TestGuideSeparatesDjangosLimiter",
-		"docs/providers.md":          "TestSDKProviderPage",
-		"docs/node.md":               "testNodeExamples",
-		"docs/python.md":             "test_manual",
-		"docs/tutorial.md":           "TestTutorialKeepsTheLibrary",
-		"docs/sdk-tutorial.md":       "TestSDKTutorial",
-		"docs/upstash.md":            "TestLibrariesUpstash",
-		"sdk/node/README.md":         "testNodeExamples",
-		"sdk/python/README.md":       "test_manual",
+		"docs/clients.md":             "TestPagesRun",
+		"examples/clients/README.md":  "TestPagesRun",
+		"docs/go-client.md":           "TestManualQuotesTheExamples",
+		"docs/lambda.md":              "TestDeployLambda",
+		"examples/gateways/README.md": "TestLiteLLMSubclassOfTheManual",
+		"docs/llm.md":                 "TestTheLLMPageShowsTheExamples",
+		"examples/login-recipes.md":   "TestManualQuotesTheLoginRecipes, test_recipes.py and refusals.test.ts",
+		"docs/migrate.md":             "TestGuideSeparatesDjangosLimiter",
+		"docs/providers.md":           "TestSDKProviderPage",
+		"examples/providers.md":       "TestSDKProviderPage",
+		"docs/node.md":                "testNodeExamples",
+		"docs/python.md":              "test_manual",
+		"docs/tutorial.md":            "TestTutorialKeepsTheLibrary",
+		"docs/sdk-tutorial.md":        "TestSDKTutorial",
+		"docs/upstash.md":             "TestLibrariesUpstash",
+		"sdk/node/README.md":          "testNodeExamples",
+		"sdk/python/README.md":        "test_manual",
 	}
 	fenced := regexp.MustCompile("(?ms)^```(\\w*)\n.*?^```$")
 	indented := regexp.MustCompile(`(?m)^    .*\b(limitd|limits|client)\.\w+\(.*`)

@@ -109,9 +109,9 @@ func TestSDKProviderPage(t *testing.T) {
 	start := func(name, program string, s pages.Snippet) {
 		running.Go(func() { t.Run(name, func(t *testing.T) { testProviderSnippet(t, app, program, s) }) })
 	}
-	all := pages.Snippets(t, "providers.md")
+	all := append(pages.Snippets(t, "providers.md"), pages.Snippets(t, "../examples/providers.md")...)
 	if len(all) < 8 {
-		t.Errorf("docs/providers.md has %d snippets", len(all))
+		t.Errorf("the pages have %d snippets", len(all))
 	}
 	for _, s := range all {
 		name := s.Language + "-" + providerKey(s.Code)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -51,8 +52,9 @@ func startFlask(t *testing.T, redisURL string) (url string) {
 		testenv.Missing(t, "needs gunicorn for python3-limits")
 	}
 	addr := framework.ReserveAddr(t, 1)
+	backlog := regexp.MustCompile(`gunicorn --backlog (\d+)`).FindStringSubmatch(framework.ReadText(t, "../../docs/failover.md"))[1]
 	gunicorn := framework.LaunchProgram(t, python, appEnv(redisURL), "apps", "flask", "-B", "-m", "gunicorn",
-		"--backlog", "256", // more requests than arrive before a user gives up
+		"--backlog", backlog,
 		"--bind", addr, "--workers", "4", "--preload", "--graceful-timeout", "1", "--log-level", "warning", "flask_app:app")
 	t.Cleanup(gunicorn.Terminate) // SIGKILL would leave its workers running
 	return "http://" + addr

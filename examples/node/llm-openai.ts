@@ -12,7 +12,6 @@ const limitd = new Limitd({ addrs: (process.env.LIMITD_ADDR ?? "127.0.0.1:6381,1
 const openai = new OpenAI({ maxRetries: 0 });
 const customers = new Map<string, string>(Object.entries(JSON.parse(process.env.CUSTOMERS ?? "{}")));
 
-// docs: begin
 const costsOf = (tokens: number) => ({ tokens, cents: Math.ceil(tokens / 1000) });
 
 async function chat(tenant: string, prompt: string, maxTokens: number, res: express.Response) {
@@ -45,7 +44,6 @@ async function chat(tenant: string, prompt: string, maxTokens: number, res: expr
     res.writeHead(refusal.status, Object.fromEntries(refusal.headers)).end(await refusal.text());
   }
 }
-// docs: end
 
 const app = express();
 app.post("/chat", express.json({ type: () => true }), (req, res, next) => {

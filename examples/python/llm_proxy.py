@@ -47,7 +47,6 @@ class Chat(BaseModel, extra="forbid"):
     max_tokens: int = Field(1000, gt=0, le=100_000)
 
 
-# docs: begin
 handle_errors(app)  # answers limitd.Denied with 429 or 402, and limitd.Unavailable with 503
 
 
@@ -94,6 +93,7 @@ class Completion(StreamingResponse):
             await PlainTextResponse("The model failed.", 502)(scope, receive, send)
 
 
+# docs: begin
 @app.post("/chat")
 async def answer(chat: Chat, request: Request, authorization: Annotated[str, Header()] = "") -> StreamingResponse:
     tenant = CUSTOMERS.get(authorization.removeprefix("Bearer "))

@@ -54,7 +54,7 @@ var descriptions = map[string]string{
 	"node.id":                      "Permanent name: letters, digits, `-` and `_`.",
 	"node.peer":                    "Listen address for other nodes.",
 	"node.peer_advertise":          "`HOST[:PORT]` that other nodes dial.",
-	"node.redis_cluster":           "Optional address for clients in cluster mode. See docs/clients-reference.md.",
+	"node.redis_cluster":           "Optional address for clients in cluster mode. See examples/clients/README.md.",
 	"node.redis_cluster_advertise": "`HOST[:PORT]` that clients in cluster mode dial, if not the advertised host and the port of `redis_cluster`.",
 	"node.resp":                    "Listen address for clients. See docs/membership.md.",
 	"node.sentinel":                "Optional address for Sentinel clients.",

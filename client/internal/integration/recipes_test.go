@@ -21,7 +21,7 @@ var deviceSecret = []byte("only for this test")
 
 func passwordMatches(_, password string) bool { return password == "right" }
 
-// loginRecipes has the Go code of docs/login-recipes.md.
+// loginRecipes has the Go code of examples/login-recipes.md.
 func loginRecipes(limits *client.Client) http.Handler {
 	mux := http.NewServeMux()
 
@@ -86,7 +86,7 @@ func loginRecipes(limits *client.Client) http.Handler {
 
 func TestManualQuotesTheLoginRecipes(t *testing.T) {
 	source := strings.ReplaceAll(string(must(os.ReadFile("recipes_test.go"))), "\n\t", "\n")
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(must(os.ReadFile("../../../docs/login-recipes.md")), -1)
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(must(os.ReadFile("../../../examples/login-recipes.md")), -1)
 	equal(t, len(blocks), 3)
 	for _, block := range blocks {
 		if !strings.Contains(source, string(block[1])) {

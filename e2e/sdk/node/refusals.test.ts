@@ -1,4 +1,4 @@
-// onRefusal, async options and the code of docs/login-recipes.md, against a node of the program in LIMITD_BIN.
+// onRefusal, async options and the code of examples/login-recipes.md, against a node of the program in LIMITD_BIN.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -85,7 +85,7 @@ for (const name of ["hono", "protect"]) {
   });
 }
 
-const page = readFileSync(`${process.env.CHECKOUT}/docs/login-recipes.md`, "utf8");
+const page = readFileSync(`${process.env.CHECKOUT}/examples/login-recipes.md`, "utf8");
 const [shared, api, form, ...unrun] = [...page.matchAll(/```js\n(.*?)```/gs)].map((match) => match[1]);
 assert.deepEqual(unrun, []);
 

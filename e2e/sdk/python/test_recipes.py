@@ -1,4 +1,4 @@
-"""Runs the Python code of docs/login-recipes.md."""
+"""Runs the Python code of examples/login-recipes.md."""
 
 import os
 import re
@@ -14,7 +14,7 @@ from fastapi.testclient import TestClient
 from limitd.testing import Node
 
 CHECKOUT = Path(os.environ["CHECKOUT"])
-PAGE = (CHECKOUT / "docs/login-recipes.md").read_text()
+PAGE = (CHECKOUT / "examples/login-recipes.md").read_text()
 DJANGO, SHARED, *BLOCKS = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 RECIPES = dict(zip(["flask-api", "flask-form", "fastapi-api", "fastapi-form"], BLOCKS, strict=True))
 

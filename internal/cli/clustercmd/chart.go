@@ -105,7 +105,7 @@ func checkChartCluster(cmd *cobra.Command, plan rollout.Plan) error {
 	defer cancel()
 	if err := checkChartLogin(ctx, plan.Installed); err != nil {
 		return fmt.Errorf("a pod is running, but the check cannot ask it: %w\n"+
-			"To change the password or tlsSecret, follow docs/kubernetes-secrets.md", err)
+			"To change the password or tlsSecret, follow docs/kubernetes.md", err)
 	}
 	members, unasked := chartMembers(ctx, plan.Installed)
 	if err := plan.Check(members); err != nil {

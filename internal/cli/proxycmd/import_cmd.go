@@ -38,7 +38,7 @@ Import while the application runs through ` + "`limitd proxy --mirror`" + ` and 
 Unless you pass --replace, a key that exists in limitd is kept, and a repeated import does
 not bring back one that is gone. Function libraries are copied too. The exit code is 2 if
 a key was skipped or a pattern matched nothing. See docs/migrate.md, and for the pattern of
-each library, docs/migrate-reference.md.`,
+each library, docs/mirror.md.`,
 		Example: "  limitd import redis redis://10.0.0.5:6379 --match 'LIMITS*' --dry-run",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
