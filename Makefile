@@ -34,7 +34,7 @@ dist: dist-chart dist-node dist-python dist-image dist-lambda dist-packages
 
 DIST_SH = DIST="$(DIST)" PLATFORMS='$(PLATFORMS)' IMAGE='$(IMAGE)' NFPM='$(NFPM)' RELEASE_BUILD='$(RELEASE_BUILD)' deploy/dist.sh
 
-# The archives and Linux packages need only Go. The image needs Buildah, the chart Helm, and the Lambda layers zip.
+# The archives and Linux packages need only Go and Git. The image needs Buildah, the chart Helm, and the Lambda layers zip.
 dist-packages dist-lambda dist-image dist-chart:
 	$(DIST_SH) $(@:dist-%=%)
 

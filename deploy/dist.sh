@@ -11,7 +11,7 @@ fail() {
 }
 
 need() {
-	command -v "$1" >/dev/null || fail "the $2 needs $1: install it, or run make dist-packages, which needs only Go"
+	command -v "$1" >/dev/null || fail "the $2 needs $1: install it, or run make dist-packages, which needs only Go and Git"
 }
 
 # build OS/ARCH FILE
@@ -30,9 +30,10 @@ missing_links() {
 manual() {
 	mkdir "$1"
 	paths='README.md cluster.example.toml docs/*.md examples/admin.sh examples/gateways examples/policies
-		deploy/aws deploy/monitoring deploy/package'
+		deploy/aws deploy/helm deploy/monitoring deploy/package'
 	while [ -n "$paths" ]; do
-		tar -cf "$stage/part.tar" --exclude node_modules --exclude __pycache__ --exclude .env $paths
+		git ls-files --error-unmatch -- $paths >"$stage/list" # no build output or secrets
+		tar -cf "$stage/part.tar" -T "$stage/list"
 		tar -xof "$stage/part.tar" -C "$1"
 		paths=$(cd "$1" && missing_links)
 	done
@@ -49,7 +50,7 @@ packages() {
 		arch=${platform#*/}
 		name=${prefix}_${os}_$arch
 		build "$platform" "$stage/limitd"
-		(cd "$stage/manual" && tar $owner --numeric-owner -czf - -C .. limitd -C manual -- *) >"$name.tar.gz"
+		(cd "$stage/manual" && tar $owner --numeric-owner -czf - -C .. limitd -C manual -- * .[!.]*) >"$name.tar.gz"
 		echo "created archive: $name.tar.gz"
 		[ "$os" = linux ] || continue
 		for format in deb rpm; do

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -39,8 +40,8 @@ func TestSideBySide(t *testing.T) {
 	if *rounds < 1 || *rounds > 25 || *detection < 0 || *detection > 3*time.Second {
 		t.Fatal("-rounds must be from 1 to 25, and -detection from 0 to 3s")
 	}
-	if *publish && *detection != 0 {
-		t.Fatal("README.md describes the default settings, so leave out -publish or -detection")
+	if *publish && (*detection != 0 || strings.Contains(flag.Lookup("test.run").Value.String(), "/")) {
+		t.Fatal("-publish needs all runs, with the default -detection")
 	}
 	framework.NeedNodeJS(t, "bench/failover")
 	for _, program := range []string{"node22", "valkey-server", "nft"} {
@@ -81,13 +82,17 @@ func measure(t *testing.T, side side, apply fault) run {
 	side.start(s)
 	s.roles()
 	finish := startCaller(s, side.kind)
-	time.Sleep(2 * time.Second)
+	time.Sleep(2*time.Second + rand.N(time.Second)) // so that the fault meets the servers' timers in any phase
 
 	primary, replicas := s.roles()
 	began := time.Now()
 	apply(s, primary, replicas)
 	time.Sleep(max(time.Second, chartTo*time.Millisecond-time.Since(began)))
-	return finish(began)
+	calls := finish(began)
+	if last := calls[len(calls)-1]; last.Error != "" {
+		t.Fatalf("the store has not recovered: %s", last.Error)
+	}
+	return calls
 }
 
 // startCaller runs caller.ts. finish stops it, and returns the calls from a second before the fault.

@@ -22,7 +22,7 @@ const (
 	barWidth    = 2
 	barHeight   = 30 // at the rate of the calls
 	labelWidth  = 130
-	headHeight  = 66
+	headHeight  = 78
 	panelWidth  = bars*barWidth + 16
 	panelHeight = barHeight + 30
 )
@@ -49,6 +49,7 @@ func (r *report) chart() string {
 	fmt.Fprintf(&c, "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 %d %d' width='%[1]d' height='%[2]d' font-family='Helvetica, Arial, sans-serif' font-size='11' fill='#222'>\n", width, bottom+20)
 	c.WriteString("<rect width='100%' height='100%' fill='#fff'/>\n")
 	c.text(10, 22, bold, fmt.Sprintf("Answers over time, at %d calls a second. A gap is a pause.", callRate))
+	c.text(10, 38, "fill='#666'", "On one machine, with Valkey tuned for fast failovers. Below each run is its longest pause.")
 	for o, entry := range legend {
 		c.text(labelWidth+2*panelWidth+o*panelWidth/2, 22, "", fmt.Sprintf("<tspan fill='%s'>■</tspan> %s", entry.colour, entry.label))
 	}

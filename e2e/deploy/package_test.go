@@ -19,6 +19,8 @@ func TestDeployPackages(t *testing.T) {
 	framework.MustRun(t, root, "tar", "-xzf", distFile(t, ".tar.gz"))
 	pages.CheckLinks(t, root+"/README.md", root+"/usr/share/doc/limitd/README.md")
 	pages.CheckLinks(t, strings.Fields(framework.MustRun(t, root, "find", root, "-name", "*.md"))...)
+	shipped := strings.Fields(framework.MustRun(t, root+"/usr/share/doc/limitd", "find", ".", "-type", "f", "!", "-name", "copyright"))
+	framework.MustRun(t, "../..", "git", append([]string{"ls-files", "--error-unmatch"}, shipped...)...)
 	framework.MustRun(t, "../..", "make", "install", "PREFIX="+root+"/a prefix")
 	version := strings.TrimSpace(framework.MustRun(t, root, "dpkg-deb", "-f", deb, "Version"))
 	for _, bin := range []string{"/usr/bin/limitd", "/limitd", "/a prefix/bin/limitd"} {

@@ -199,6 +199,7 @@ func TestDeployEnvoyHoldsPage(t *testing.T) {
 		})
 
 		example := strings.Join(strings.Fields(regexp.MustCompile(` #.*`).ReplaceAllString(framework.ReadText(t, "../../examples/gateways/envoy-concurrency.yaml"), "")), " ")
+		_, page, _ = strings.Cut(framework.ReadText(t, "../../examples/gateways/README.md"), "\n## Write your own route with a hold\n")
 		own := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(page)[1]
 		if !strings.Contains(example, strings.Join(strings.Fields(own), " ")) {
 			t.Error("the guide's descriptors are not those of envoy-concurrency.yaml")

@@ -44,7 +44,7 @@ listeners:
 # can read the pods can read it, so pass passwords and the secrets of webhooks through env.
 config: ""
 # The config that the pods have, while Argo CD or helm template upgrades a chart of 0.5.0 or earlier.
-# See CHANGELOG.md.
+# See previousConfig in CHANGELOG.md.
 previousConfig: null
 # More environment variables, in the form of a container's env.
 env: []

@@ -119,5 +119,5 @@ func checkSharedConfig() error {
 		return nil
 	}
 	return errors.New("the pods of the installed chart share one configuration file, which this would change for all of them at once. " +
-		"Upgrade with previousConfig set to the installed value of config; see CHANGELOG.md")
+		"Upgrade with previousConfig set to the installed value of config; see previousConfig in CHANGELOG.md")
 }
