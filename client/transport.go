@@ -23,7 +23,8 @@ func Backoff(n int, retryAfter time.Duration) time.Duration {
 // If the provider still asks for a pause, the transport first pauses the request's gcra and token limits with
 // [Client.Drain], for at most an hour. The request is then sent again after [Backoff], provided that its body can be
 // replayed, the provider has not forbidden it and, after a 5xx other than 529, it is idempotent.
-// Each try is charged. docs/providers.md lists the signals, and what differs inside OpenAI's and Anthropic's clients.
+// Each try is charged. docs/providers.md lists the signals. examples/providers.md has what differs inside
+// OpenAI's and Anthropic's clients.
 type Transport struct {
 	Client   *Client
 	Describe func(*http.Request) Request // what to charge; its ID is ignored
