@@ -5,13 +5,19 @@ import { pathToFileURL } from "node:url";
 import { browser, faults, page } from "./page.js";
 
 const site = pathToFileURL(process.argv[3]).href;
-const answers = { "stay on Redis": "faq", Redisson: "libraries", "find a leak": "console", "backups S3": "backup", WAITAOF: "durability" };
+const answers = {
+  "stay on Redis": "docs/faq",
+  Redisson: "examples/clients/libraries",
+  "find a leak": "docs/console",
+  "backups S3": "docs/backup",
+  WAITAOF: "docs/durability",
+};
 
 try {
   page.on("request", (request) => !request.url().startsWith(site) && faults.push(request.url()));
   for (const [question, name] of Object.entries(answers)) {
     await page.goto(`${site}/index.html?search=${encodeURIComponent(question)}`);
-    await page.locator(`#mdbook-searchresults li:nth-child(-n+3) a[href^="docs/${name}.html"]`).first().waitFor();
+    await page.locator(`#mdbook-searchresults li:nth-child(-n+3) a[href^="${name}.html"]`).first().waitFor();
   }
   for (const name of ["durability", "idempotency", "holds"]) {
     await page.goto(`${site}/docs/${name}.html`);
