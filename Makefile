@@ -72,7 +72,7 @@ next-version:
 	@.ci/next-version $(RELEASED) $(NEXT)
 
 # The binary of the commit PREVIOUS, which is the last release.
-PREVIOUS ?= 8c85381
+PREVIOUS ?= 7a2178a
 PREVIOUSBIN = bin/limitd-$(PREVIOUS)
 previous:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \

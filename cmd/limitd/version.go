@@ -12,7 +12,7 @@ import (
 )
 
 // version of limitd, as CHANGELOG.md counts it.
-const version = "0.8.0"
+const version = "0.9.0"
 
 func newVersion() *cobra.Command {
 	var asJSON bool

@@ -58,7 +58,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: limitd
-          image: registry.example.com/limitd:0.8.0
+          image: registry.example.com/limitd:0.9.0
           args: [serve, --discover=limitd-peers, --stop-timeout=50s]
           env:
             - {name: LIMITD_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

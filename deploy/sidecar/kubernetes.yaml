@@ -16,7 +16,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: limitd-proxy
-          image: registry.example.com/limitd:0.8.0
+          image: registry.example.com/limitd:0.9.0
           # This makes it a sidecar, which starts before the application and stops after it.
           restartPolicy: Always
           args:

@@ -33,6 +33,7 @@ var releases = []release{
 	{commit: "2d817c0", version: "0.5.0", entry: 6},
 	{commit: "8577cc4", version: "0.6.0", entry: 7},
 	{commit: "8c85381", version: "0.7.0", entry: 8},
+	{commit: "7a2178a", version: "0.8.0", entry: 8},
 }
 
 // reportedVersion is the version that the release's binary prints.

@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	from      = flag.String("from", "8c85381", "commit that the nodes run before the upgrade, by default the last release; empty for this build")
+	from      = flag.String("from", "7a2178a", "commit that the nodes run before the upgrade, by default the last release; empty for this build")
 	clients   = flag.Int("clients", 10_000, "clients of all proxies together")
 	proxies   = flag.Int("proxies", 20, "proxies")
 	rate      = flag.Int("rate", 2000, "calls a second of all clients together")

@@ -33,7 +33,7 @@ const (
 )
 
 // The tags of this tree's image: the one that the guide installs, and the one that it upgrades to.
-const installedTag, upgradedTag = "0.8.0", "0.8.1"
+const installedTag, upgradedTag = "0.9.0", "0.9.1"
 
 // sources returns the tree of each earlier image.
 func sources() map[string]string {
