@@ -29,6 +29,14 @@ const (
 	stepTime     = MaxTime * slowdown / MaxSteps
 )
 
+// On a virtual machine, a thread's clock can jump by more than MaxTime. So an interval between two
+// readings counts for at most maxInterval. That is still more than a reduced budget, so the clock
+// stops a run only after minIntervals.
+const (
+	maxInterval  = 5 * time.Millisecond * slowdown
+	minIntervals = 2
+)
+
 // One command on a large collection can cost more than the whole budget, and a sliding log
 // needs two: the trim and the new TTL. So the two heaviest commands of a run are exempt.
 const (
@@ -45,12 +53,16 @@ type cost struct {
 // budget is what a run has used. spend counts the steps that the manual calls instructions. exert
 // and scan count estimates of other work, which make the clock be read, but never fail a script themselves.
 type budget struct {
-	limit, steps             int
-	exerted                  int // the part of steps that does not count against limit
-	nextCheck                int
-	memory, commands         int
-	spent, read, threadStart time.Duration
-	exempt                   [exemptCommands]cost
+	limit, steps     int
+	exerted          int // the part of steps that does not count against limit
+	nextCheck        int
+	memory, commands int
+	exempt           [exemptCommands]cost
+
+	read                    time.Duration // the elapsed time at the last reading
+	threadStart, threadRead time.Duration // the thread's time at the first and the last reading
+	spent                   time.Duration // the sum of the capped intervals
+	intervals               int
 }
 
 var epoch = time.Now()
@@ -65,8 +77,8 @@ func (b *budget) end() {
 	}
 }
 
-// threadTime is above 0. Where the system lacks that clock, it is the elapsed time.
-func threadTime() time.Duration {
+// threadTime is above 0. Where the system lacks that clock, it is the elapsed time. Tests replace it.
+var threadTime = func() time.Duration {
 	var ts unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts) != nil {
 		return time.Since(epoch)
@@ -98,13 +110,18 @@ func (b *budget) spendCommand(c cost) {
 }
 
 // total is the work of the run in steps, with the exempt commands and what only the clock saw.
-func (b *budget) total() int {
+// Only a runaway is charged the uncapped time, because too much work fails a script's transaction.
+func (b *budget) total(runaway bool) int {
 	unclocked := min(b.exerted, int(clockTick/stepTime)) // estimates stand in only for the first tick
 	steps := b.steps - b.exerted + unclocked
 	for _, c := range b.exempt {
 		steps += c.steps
 	}
-	return max(steps, int(b.spent/stepTime))
+	spent := b.spent
+	if runaway {
+		spent = b.threadRead - b.threadStart
+	}
+	return max(steps, int(spent/stepTime))
 }
 
 // exert counts work that is limited only by time, such as that of a long expression. Like steps, it
@@ -122,13 +139,21 @@ func (b *budget) scan(bytes int) {
 }
 
 func (b *budget) readClock() {
-	if now := time.Since(epoch); now-b.read > clockTick {
-		if b.threadStart == 0 {
-			runtime.LockOSThread()
-			b.threadStart = threadTime()
-		}
-		b.spent, b.read = threadTime()-b.threadStart, now
+	now := time.Since(epoch)
+	if now-b.read <= clockTick {
+		return
 	}
+	b.read = now
+	if b.threadStart == 0 {
+		runtime.LockOSThread()
+		b.threadStart = threadTime()
+		b.threadRead = b.threadStart
+		return
+	}
+	previous := b.threadRead
+	b.threadRead = threadTime()
+	b.spent += min(b.threadRead-previous, maxInterval)
+	b.intervals++
 }
 
 func (b *budget) check() {
@@ -141,7 +166,7 @@ func (b *budget) check() {
 	switch {
 	case b.steps-b.exerted > b.limit:
 		b.stop("%d instructions", b.limit)
-	case spent > time.Duration(b.limit)*stepTime:
+	case b.intervals >= minIntervals && spent > time.Duration(b.limit)*stepTime:
 		b.stop("%v", MaxTime)
 	}
 }

@@ -103,7 +103,7 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 			r.Failed = true
 			_, r.OverBudget = cause.(overBudget)
 		}
-		r.Steps = vm.total()
+		r.Steps = vm.total(r.OverBudget)
 		vm.reset()
 		r.Time = time.Since(epoch) - began
 	}()

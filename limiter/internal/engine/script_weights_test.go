@@ -2,10 +2,9 @@ package engine
 
 import (
 	"fmt"
-	"strings"
 	"testing"
+	"testing/synctest"
 
-	"limitd/internal/store/script"
 	"limitd/limiter/internal/call"
 )
 
@@ -39,22 +38,22 @@ func addWeight(o *Offline, source string, nth, weight int) call.Reply {
 	return o.command(testStart, "eval", source, 1, "k", weightedStart+nth, weight, "item:"+scattered(nth)+"00:")
 }
 
+// Virtual time leaves the budgets that are the same on every machine: steps, commands and memory.
+// The suite libraries has this weight on a real clock.
 func TestAWeightOf8000FitsInAScript(t *testing.T) {
-	const weight, calls = 8000, 12 // as many as a sorted set holds
-	for name, source := range weightedLogs {
-		o := offline(0)
-		for i := range calls {
-			r := addWeight(o, source, i, weight)
-			// Steps and memory are the same in each try, but a stalled machine uses up the time.
-			for try := 0; try < 5 && strings.Contains(r.Text, script.MaxTime.String()); try++ {
-				r = addWeight(o, source, i, weight)
+	synctest.Test(t, func(t *testing.T) {
+		const weight, calls = 8000, 12 // as many as a sorted set holds
+		for name, source := range weightedLogs {
+			o := offline(0)
+			for i := range calls {
+				r := addWeight(o, source, i, weight)
+				if r.Type == call.ReplyError || r.Int != int64(i*weight) {
+					t.Fatalf("%s, call %d: %+v", name, i, r)
+				}
 			}
-			if r.Type == call.ReplyError || r.Int != int64(i*weight) {
-				t.Fatalf("%s, call %d: %+v", name, i, r)
-			}
+			wantResult(t, o, fmt.Sprint("zremrangebyscore k 0 ", weightedStart+calls-2), (calls-1)*weight)
 		}
-		wantResult(t, o, fmt.Sprint("zremrangebyscore k 0 ", weightedStart+calls-2), (calls-1)*weight)
-	}
+	})
 }
 
 func TestAScriptSeesAndUndoesItsLoops(t *testing.T) {
