@@ -5,6 +5,8 @@ import (
 	"runtime"
 
 	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/base/redisclient"
 )
 
 // Charges that begin at the same moment go to the node in one write, which it decides and replicates
@@ -55,7 +57,7 @@ func (g *cohort) run(ctx context.Context, cmd *redis.Cmd, with sharing) {
 	b.send(g.pool.Client)
 }
 
-func (b *batch) send(to *redis.Client) {
+func (b *batch) send(to *redisclient.Client) {
 	if len(b.commands) == 1 {
 		to.Process(b.ctx, b.commands[0])
 		return

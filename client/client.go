@@ -23,6 +23,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/base/redisclient"
 )
 
 var (
@@ -286,7 +288,7 @@ func (c *Client) attempt(ctx context.Context, deadline time.Time, node uint32, a
 }
 
 // exchange sends a command once.
-func (c *Client) exchange(ctx context.Context, to *redis.Client, args []any) (reply any, sent bool, err error) {
+func (c *Client) exchange(ctx context.Context, to *redisclient.Client, args []any) (reply any, sent bool, err error) {
 	name, cmd := newCommand(ctx, args)
 	to.Process(ctx, cmd)
 	reply, err = c.result(to, cmd)
@@ -299,7 +301,7 @@ func newCommand(ctx context.Context, args []any) (*commandName, *redis.Cmd) {
 }
 
 // result returns the reply to a command that has run, and notes what that says about the login.
-func (c *Client) result(to *redis.Client, cmd *redis.Cmd) (reply any, err error) {
+func (c *Client) result(to *redisclient.Client, cmd *redis.Cmd) (reply any, err error) {
 	reply, err = cmd.Result()
 	if err == nil {
 		c.logins.noteReply(&c.opts, nil)
@@ -309,7 +311,7 @@ func (c *Client) result(to *redis.Client, cmd *redis.Cmd) (reply any, err error)
 		c.logins.noteReply(&c.opts, refusal)
 		err = refusal
 	} else if strings.Contains(err.Error(), `"HTTP/1.`) {
-		err = &Error{"ERR", to.Options().Addr + " speaks HTTP; Options.Addrs needs the RESP ports"}
+		err = &Error{"ERR", to.Addr + " speaks HTTP; Options.Addrs needs the RESP ports"}
 	} else if e, ok := errors.AsType[*Error](err); ok { // of the login
 		err = e
 	}

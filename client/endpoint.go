@@ -12,8 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
+	"limitd/internal/base/redisclient"
 )
 
 const defaultPoolSize = 100
@@ -28,7 +27,7 @@ type endpoint struct {
 	cohort atomic.Pointer[cohort]
 	lines  lines
 	lanes  *lanes
-	ping   *redis.Client // has its own connection, because waiting calls can fill the pool
+	ping   *redisclient.Client // has its own connection, because waiting calls can fill the pool
 
 	leads         atomic.Pointer[leadership] // nil unless the node's last report said that it leads
 	nonvoter      atomic.Pointer[time.Time]  // when its last report said that it cannot lead, or nil
@@ -42,7 +41,7 @@ type endpoint struct {
 
 // pool holds the connections that carry calls to a node.
 type pool struct {
-	*redis.Client
+	*redisclient.Client
 	abandoned chan struct{}
 }
 
@@ -58,9 +57,9 @@ func (e *endpoint) newPool() *pool {
 }
 
 // connect returns a pool of connections. With a readTimeout of -1, only the context bounds a read.
-func (e *endpoint) connect(poolSize int, readTimeout time.Duration) *redis.Client {
+func (e *endpoint) connect(poolSize int, readTimeout time.Duration) *redisclient.Client {
 	o := e.opts
-	return redis.NewClient(&redis.Options{
+	return redisclient.New(redisclient.Options{
 		Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			conn, err := e.dial(ctx, network)
 			if err != nil {
@@ -69,12 +68,10 @@ func (e *endpoint) connect(poolSize int, readTimeout time.Duration) *redis.Clien
 			}
 			return conn, nil
 		},
-		Addr: e.addr, TLSConfig: o.TLS, DB: o.DB, PoolSize: poolSize,
+		Addr: e.addr, DB: o.DB, PoolSize: poolSize,
 		DialTimeout: o.AttemptTimeout, ReadTimeout: readTimeout, ContextTimeoutEnabled: true,
-		MaxRetries: -1, DialerRetries: 1, // only do knows what is safe to repeat
-		Protocol: 2, DisableIdentity: true,
-		PipelinePoolSize:         -1, // batches count towards poolSize
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+		MaxRetries:       -1, // only do knows what is safe to repeat
+		PipelinePoolSize: -1, // batches count towards poolSize
 	})
 }
 

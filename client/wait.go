@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"limitd/internal/base/redisclient"
 )
 
 // A call waits at the leader, with WAIT, so that waiters are served in order. It has a connection to
@@ -33,11 +33,11 @@ type lines struct {
 	moved   atomic.Pointer[time.Time] // when another node was last found to lead
 
 	mu     sync.Mutex
-	idle   []*redis.Client
+	idle   []*redisclient.Client
 	closed bool
 }
 
-func (l *lines) take(connect func() *redis.Client) *redis.Client {
+func (l *lines) take(connect func() *redisclient.Client) *redisclient.Client {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.idle) == 0 {
@@ -48,7 +48,7 @@ func (l *lines) take(connect func() *redis.Client) *redis.Client {
 	return line
 }
 
-func (l *lines) put(line *redis.Client) {
+func (l *lines) put(line *redisclient.Client) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed || len(l.idle) == maxIdleLines {
@@ -76,7 +76,7 @@ func (l *lines) close() {
 func (c *Client) waitAtNode(ctx context.Context, r *Request, m mode, wait time.Duration) (d Decision, final bool, err error) {
 	node := c.current.Load()
 	e := c.nodes[node]
-	line := e.lines.take(func() *redis.Client { return e.connect(1, -1) })
+	line := e.lines.take(func() *redisclient.Client { return e.connect(1, -1) })
 	call, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	patience := c.opts.AttemptTimeout

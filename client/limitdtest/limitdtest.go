@@ -16,9 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"limitd/client"
+	"limitd/internal/base/redisclient"
 )
 
 // patience bounds the start of a node, each command, and the wait for commits.
@@ -36,7 +35,7 @@ type Node struct {
 	Client          *client.Client
 
 	t    testing.TB
-	raw  *redis.Client
+	raw  *redisclient.Client
 	kill func()
 
 	mu      sync.Mutex
@@ -61,7 +60,7 @@ func Start(t testing.TB, o Options) *Node {
 	if err := n.launch(program, args); err != nil {
 		t.Fatalf("limitdtest: %s dev did not start: %v", program, err)
 	}
-	n.raw = redis.NewClient(&redis.Options{Addr: n.Addr, Protocol: 2, MaxRetries: -1, ReadTimeout: patience})
+	n.raw = redisclient.New(redisclient.Options{Addr: n.Addr, MaxRetries: -1, ReadTimeout: patience})
 	t.Cleanup(n.Stop)
 	n.Client = n.NewClient(client.Options{})
 	return n

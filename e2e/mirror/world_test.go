@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"limitd/e2e/framework"
+	"limitd/internal/base/redisclient"
 	"limitd/internal/proxy/mirror/board"
 	"limitd/internal/testutil/nettest"
 	"limitd/internal/testutil/testenv"
@@ -261,8 +262,11 @@ func (w *world) restartProxies() {
 }
 
 func (w *world) awaitReports() {
+	o := w.redis.client.Options()
+	client := redisclient.New(redisclient.Options{Addr: o.Addr, Dialer: o.Dialer, Username: o.Username, Password: o.Password, DB: o.DB})
+	defer client.Close()
 	framework.Eventually(w.t, time.Minute, "the proxies' reports", func() bool {
-		all, _ := board.New(w.redis.client.Client).Proxies(w.t.Context())
+		all, _ := board.New(client).Proxies(w.t.Context())
 		return len(slices.DeleteFunc(all, func(p board.Proxy) bool { return len(p.Rows) == 0 })) == len(w.proxies)
 	})
 }

@@ -15,11 +15,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"limitd/internal/base/certs"
 	"limitd/internal/base/osutil"
-
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
+	"limitd/internal/base/redisclient"
 )
 
 // Timeout suits any command that a node answers within its request_timeout.
@@ -90,7 +90,7 @@ func (c Client) Call(ctx context.Context, timeout time.Duration, args ...any) (r
 type session struct {
 	endpoint
 	conn  net.Conn
-	redis *redis.Client
+	redis *redisclient.Client
 
 	kept     bool // a Conn closes it
 	loggedIn bool
@@ -121,23 +121,16 @@ func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error)
 		return nil, fmt.Errorf("%w to %s: %w", ErrConnect, e.host, osutil.Cause(err))
 	}
 	s := &session{endpoint: e, conn: conn}
-	s.redis = redis.NewClient(&redis.Options{
-		Addr:            e.host,
-		Dialer:          func(context.Context, string, string) (net.Conn, error) { return &firstReply{Conn: conn}, nil },
-		Username:        e.user,
-		Password:        e.password,
-		DB:              e.db,
-		Protocol:        2,
-		DisableIdentity: true,
-		MaxRetries:      -1,
-		ReadTimeout:     -1,
-		WriteTimeout:    -1,
-		// Otherwise the library looks the name up again, for up to 2 s.
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
-		OnConnect: func(context.Context, *redis.Conn) error {
-			s.loggedIn = true
-			return nil
-		},
+	s.redis = redisclient.New(redisclient.Options{
+		Addr:         e.host,
+		Dialer:       func(context.Context, string, string) (net.Conn, error) { return &firstReply{Conn: conn}, nil },
+		Username:     e.user,
+		Password:     e.password,
+		DB:           e.db,
+		MaxRetries:   -1,
+		ReadTimeout:  -1,
+		WriteTimeout: -1,
+		OnConnect:    func() { s.loggedIn = true },
 	})
 	return s, nil
 }

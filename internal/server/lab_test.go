@@ -8,9 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"limitd/cluster"
+	"limitd/internal/base/redisclient"
 	"limitd/internal/config"
 	"limitd/internal/testutil/clitest"
 	"limitd/trace"
@@ -33,7 +32,7 @@ func TestANodeOfTheLabTracesAndTakesSnapshots(t *testing.T) {
 	cfg := config.Default()
 	self := config.Node{ID: "n1", RESP: clitest.FreeAddress(t), Peer: clitest.FreeAddress(t), Data: filepath.Join(dir, "data")}
 	cfg.Nodes = []config.Node{self}
-	r := redis.NewClient(&redis.Options{Addr: self.RESP, Protocol: 2, DisableIdentity: true, MaxRetries: -1})
+	r := redisclient.New(redisclient.Options{Addr: self.RESP, MaxRetries: -1})
 	t.Cleanup(func() { r.Close() })
 	run := func(use func(s *server)) {
 		s, err := openServer(Options{Config: cfg, Node: self, Lab: lab, Log: slog.New(slog.DiscardHandler)})
@@ -47,11 +46,10 @@ func TestANodeOfTheLabTracesAndTakesSnapshots(t *testing.T) {
 	}
 	run(func(s *server) {
 		for tag := uint64(1); ; tag++ {
-			if _, err := r.Pipelined(context.Background(), func(p redis.Pipeliner) error {
-				p.Do(context.Background(), "RL.TRACE", fmt.Sprint(tag))
-				p.Do(context.Background(), "CL.THROTTLE", fmt.Sprint("k", tag), 9, 1, 60)
-				return nil
-			}); err != nil {
+			p := r.Pipeline()
+			p.Do(context.Background(), "RL.TRACE", fmt.Sprint(tag))
+			p.Do(context.Background(), "CL.THROTTLE", fmt.Sprint("k", tag), 9, 1, 60)
+			if _, err := p.Exec(context.Background()); err != nil {
 				t.Fatal(err)
 			}
 			if s.node.Status().SnapshotIndex >= 8 {

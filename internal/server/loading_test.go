@@ -11,9 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"limitd/cluster"
+	"limitd/internal/base/redisclient"
 	"limitd/internal/config"
 	"limitd/internal/testutil/clitest"
 	"limitd/limiter"
@@ -21,7 +20,7 @@ import (
 )
 
 // startingServer is a cluster of one that is opened and not started.
-func startingServer(t *testing.T) (*server, net.Listener, *redis.Client) {
+func startingServer(t *testing.T) (*server, net.Listener, *redisclient.Client) {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	cfg := config.Default()
@@ -40,7 +39,7 @@ func startingServer(t *testing.T) (*server, net.Listener, *redis.Client) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := redis.NewClient(&redis.Options{Addr: ln.Addr().String(), Protocol: 2, DisableIdentity: true, MaxRetries: -1})
+	r := redisclient.New(redisclient.Options{Addr: ln.Addr().String(), MaxRetries: -1})
 	t.Cleanup(func() { r.Close() })
 	return s, ln, r
 }

@@ -11,12 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"limitd/client"
 	"limitd/client/internal/testserver"
 	"limitd/examples/policies"
 	"limitd/fsm"
+	"limitd/internal/base/redisclient"
 	"limitd/internal/service/admin"
 	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
@@ -61,7 +60,7 @@ func newRig(t *testing.T, o client.Options) *rig {
 
 func (r *rig) setPolicies(document string) {
 	r.t.Helper()
-	raw := redis.NewClient(&redis.Options{Addr: r.Addr().String(), Protocol: 2, DialTimeout: time.Minute, ReadTimeout: time.Minute})
+	raw := redisclient.New(redisclient.Options{Addr: r.Addr().String(), DialTimeout: time.Minute, ReadTimeout: time.Minute})
 	defer raw.Close()
 	if err := raw.Do(r.t.Context(), "RL.POLICY", "SET", document).Err(); err != nil {
 		r.t.Fatal(err)

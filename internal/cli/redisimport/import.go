@@ -210,7 +210,7 @@ func (r *run) importNode(ctx context.Context, from *reader) error {
 	var selected []string
 	for cursor, more := uint64(0), true; more; more = cursor != 0 {
 		began := time.Now()
-		keys, next, err := from.redis.Scan(ctx, cursor, filter, scanCount).Result()
+		keys, next, err := from.redis.Scan(ctx, cursor, filter, scanCount)
 		r.report.Scanning += time.Since(began)
 		if err != nil {
 			return sourceError(from.addr, err)

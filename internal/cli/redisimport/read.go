@@ -9,13 +9,14 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/internal/base/redisclient"
 	"limitd/internal/store/data"
 )
 
 // reader reads keys from one node of the source. It sends no command that writes.
 type reader struct {
 	addr        string
-	redis       *redis.Client
+	redis       *redisclient.Client
 	cell        bool
 	noFieldTTLs bool // the server is older than Redis 7.4
 }

@@ -154,7 +154,7 @@ func (p Pair) guessPatterns(ctx context.Context, inLimitd map[string][]string, e
 func (p Pair) sampleRedis(ctx context.Context, all samples) error {
 	hasRoom := func(s *Sample) bool { return !s.Partial || len(s.inRedis) < SampleSize }
 	for cursor, more := uint64(0), true; more && slices.ContainsFunc(all, hasRoom); more = cursor != 0 {
-		keys, next, err := p.from.redis.Scan(ctx, cursor, all.filter(), scanCount).Result()
+		keys, next, err := p.from.redis.Scan(ctx, cursor, all.filter(), scanCount)
 		if err != nil {
 			return sourceError(p.from.addr, err)
 		}

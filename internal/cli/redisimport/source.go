@@ -20,9 +20,9 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"limitd/internal/base/certs"
+	"limitd/internal/base/redisclient"
 	"limitd/internal/client"
 	"limitd/internal/proxy/mirror/board"
 )
@@ -128,16 +128,14 @@ func (s Source) CheckScheme(ctx context.Context, failure error) error {
 
 // Connect returns a client that logs in, selects the URL's database and honours the deadlines of
 // contexts. It sends a command again once if the connection breaks.
-func (s Source) Connect() *redis.Client { return s.connect(s.addr) }
+func (s Source) Connect() *redisclient.Client { return s.connect(s.addr) }
 
-func (s Source) connect(addr string) *redis.Client {
-	return redis.NewClient(&redis.Options{
+func (s Source) connect(addr string) *redisclient.Client {
+	return redisclient.New(redisclient.Options{
 		Addr: addr, Username: s.user, Password: s.password, DB: s.DB,
-		Dialer:   func(ctx context.Context, _, addr string) (net.Conn, error) { return client.Dial(ctx, addr, s.tls) },
-		Protocol: 2, DisableIdentity: true, DialerRetries: 1, MaxRetries: 1, ReadTimeout: 30 * time.Second,
+		Dialer:     func(ctx context.Context, _, addr string) (net.Conn, error) { return client.Dial(ctx, addr, s.tls) },
+		MaxRetries: 1, ReadTimeout: 30 * time.Second,
 		ContextTimeoutEnabled: true,
-		// Otherwise the library looks the name up again, for up to 2 s.
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 }
 
@@ -162,7 +160,7 @@ func (s Source) masters(ctx context.Context) ([]master, error) {
 	if slices.Contains(itemsOf(hello), "sentinel") {
 		return nil, fmt.Errorf("source %s is a Sentinel; give the address of its master", s.addr)
 	}
-	//lint:ignore SA1019 servers before Redis 7 have no CLUSTER SHARDS
+	// Servers before Redis 7 have no CLUSTER SHARDS.
 	ranges, err := r.ClusterSlots(ctx).Result()
 	if hello == nil && err != nil && strings.HasPrefix(err.Error(), "ERR") {
 		return []master{{addr: s.addr}}, nil

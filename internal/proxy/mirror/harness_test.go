@@ -13,8 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
+	"limitd/internal/base/redisclient"
 	"limitd/internal/base/switches"
 	"limitd/internal/proxy/mirror/board"
 	"limitd/internal/service/admin"
@@ -61,7 +60,7 @@ func (r *rig) startRedis() net.Addr {
 	addr := &net.UnixAddr{Net: "unix", Name: filepath.Join(dir, "s")}
 	server := exec.Command(testenv.Program(r.t, "redis-server"), "--port", "0", "--unixsocket", addr.Name, "--save", "", "--dir", dir)
 	r.must(server.Start())
-	r.board = board.New(redis.NewClient(&redis.Options{Network: addr.Net, Addr: addr.Name}))
+	r.board = board.New(redisclient.New(redisclient.Options{Dialer: func(context.Context, string, string) (net.Conn, error) { return net.Dial(addr.Net, addr.Name) }}))
 	r.t.Cleanup(func() {
 		r.board.Redis.Close()
 		server.Process.Kill()

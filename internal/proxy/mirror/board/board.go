@@ -14,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/internal/base/redisclient"
 	"limitd/internal/base/switches"
 )
 
@@ -31,10 +32,10 @@ const (
 )
 
 // Board reads and writes the keys.
-type Board struct{ Redis *redis.Client }
+type Board struct{ Redis *redisclient.Client }
 
 // New returns the board in a Redis.
-func New(r *redis.Client) Board { return Board{r} }
+func New(r *redisclient.Client) Board { return Board{r} }
 
 // ErrUnsupported marks a Redis that cannot be mirrored.
 var ErrUnsupported = errors.New("the mirror needs the primary endpoint of a Redis without cluster mode or Sentinel")
@@ -139,8 +140,8 @@ func (b Board) Set(ctx context.Context, p Position) error {
 		return err
 	}
 	pipe := b.Redis.Pipeline()
-	pipe.ZAdd(ctx, switchKey, redis.Z{Score: float64(p.Number), Member: text})
-	pipe.ZRemRangeByScore(ctx, switchKey, "-inf", fmt.Sprint("(", p.Number))
+	pipe.Do(ctx, "ZADD", switchKey, p.Number, text)
+	pipe.Do(ctx, "ZREMRANGEBYSCORE", switchKey, "-inf", fmt.Sprint("(", p.Number))
 	_, err = pipe.Exec(ctx)
 	return err
 }
@@ -170,12 +171,12 @@ func (b Board) Publish(ctx context.Context, p Proxy) error {
 	if err != nil {
 		return err
 	}
-	return b.Redis.HSet(ctx, proxiesKey, p.Name, text).Err()
+	return b.Redis.Do(ctx, "HSET", proxiesKey, p.Name, text).Err()
 }
 
 // Remove removes a proxy's report.
 func (b Board) Remove(ctx context.Context, name string) error {
-	return b.Redis.HDel(ctx, proxiesKey, name).Err()
+	return b.Redis.Do(ctx, "HDEL", proxiesKey, name).Err()
 }
 
 // ErrReport is the error of a report that cannot be read.
