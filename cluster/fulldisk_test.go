@@ -13,12 +13,14 @@ import (
 	"limitd/cluster/internal/clustertime"
 	"limitd/fsm"
 	"limitd/internal/base/osutil"
+	"limitd/internal/testutil/testenv"
 )
 
 // replaceFile puts another file under the descriptor by which this process holds
 // the file at path, until undo is called.
 func replaceFile(t testing.TB, path string, by *os.File) (undo func()) {
 	t.Helper()
+	testenv.Linux(t, "/proc")
 	links, err := filepath.Glob("/proc/self/fd/*")
 	if err != nil {
 		t.Fatal(err)
@@ -31,13 +33,13 @@ func replaceFile(t testing.TB, path string, by *os.File) (undo func()) {
 		}
 		kept, err := unix.Dup(fd)
 		if err == nil {
-			err = unix.Dup3(int(by.Fd()), fd, unix.O_CLOEXEC)
+			err = testenv.Redirect(int(by.Fd()), fd)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		return func() {
-			if err := errors.Join(unix.Dup3(kept, fd, unix.O_CLOEXEC), unix.Close(kept)); err != nil {
+			if err := errors.Join(testenv.Redirect(kept, fd), unix.Close(kept)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -50,6 +52,7 @@ func replaceFile(t testing.TB, path string, by *os.File) (undo func()) {
 // drain is called.
 func fill(t testing.TB, path string) (drain func()) {
 	t.Helper()
+	testenv.Linux(t, "/dev/full")
 	full, err := os.OpenFile("/dev/full", os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/peerview"
 	"limitd/fsm"
@@ -102,22 +100,7 @@ func TestInstallOnAFullDiskSucceedsWhenThereIsRoom(t *testing.T) {
 			return cut
 		})
 
-		filler := filepath.Join(victim.cfg.DataDir, "filler")
-		if err := os.WriteFile(filler, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		var st unix.Statfs_t
-		if err := unix.Statfs(victim.cfg.DataDir, &st); err != nil {
-			t.Fatal(err)
-		}
-		f, err := os.OpenFile(filler, os.O_WRONLY, 0)
-		if err == nil {
-			err = unix.Fallocate(int(f.Fd()), 0, 0, int64(st.Bavail)*st.Bsize-64<<10)
-			f.Close()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		filler := diskfault.FillSmall(t, victim.cfg.DataDir, 64<<10)
 		c.start(victim)
 		patiently(t, "the node to say that the snapshot finds no room", func() bool {
 			return said.line("snapshot.new", "no space left on device")

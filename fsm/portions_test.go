@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/internal/testutil/testenv"
 	"limitd/snapshot"
 )
 
@@ -71,6 +72,7 @@ func TestAPortionThatWasNotWrittenIsNotLost(t *testing.T) {
 
 // A machine whose taken portions cannot be read again does not know any more what the file lacks: no later snapshot may pretend to.
 func TestAPortionThatCannotBeReadAgainHaltsTheMachine(t *testing.T) {
+	testenv.Linux(t, "/proc")
 	dir := t.TempDir()
 	steps := 0
 	s, err := snapshot.OpenStore(dir, snapshot.Options{MaxFileSize: 1 << 26, Progress: func() {

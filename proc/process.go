@@ -1,6 +1,6 @@
 // Package proc runs the programs of those who ask built binaries: it starts them, waits
-// for what they are to do, notices when one ends by itself, and ends them by pid. What
-// it started does not outlive who started it, whatever becomes of that.
+// for what they are to do, notices when one ends by itself, and ends them by pid. On Linux,
+// what it started does not outlive who started it, whatever becomes of that.
 //
 // It knows nothing of limitd, and imports nothing of ours; [limitd/proc/nodes] runs limitd's
 // nodes with it.
@@ -46,10 +46,8 @@ func Start(name, log string, env []string, program string, args ...string) (*Pro
 	cmd := exec.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.Env = append(os.Environ(), env...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Setpgid:   true, // a Ctrl-C is for who started it, who ends it in order
-		Pdeathsig: syscall.SIGKILL,
-	}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // on Ctrl-C, the parent stops it in order
+	endWithThread(cmd.SysProcAttr)
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}

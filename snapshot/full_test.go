@@ -8,11 +8,14 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // fill makes every write to the open file at path fail as on a full disk, until the returned function is called.
 func fill(t testing.TB, path string) (drain func()) {
 	t.Helper()
+	testenv.Linux(t, "/dev/full")
 	full, err := os.OpenFile("/dev/full", os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -34,11 +37,11 @@ func fill(t testing.TB, path string) (drain func()) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := unix.Dup3(int(full.Fd()), fd, unix.O_CLOEXEC); err != nil {
+		if err := testenv.Redirect(int(full.Fd()), fd); err != nil {
 			t.Fatal(err)
 		}
 		return func() {
-			if err := errors.Join(unix.Dup3(kept, fd, unix.O_CLOEXEC), unix.Close(kept)); err != nil {
+			if err := errors.Join(testenv.Redirect(kept, fd), unix.Close(kept)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
 func rows(t *testing.T, file string) (all []Row) {
@@ -84,6 +86,7 @@ func TestOnlyALineThatAKillCutOffIsLeftOut(t *testing.T) {
 }
 
 func TestABrokenTraceSaysSoOnce(t *testing.T) {
+	testenv.Linux(t, "/dev/full")
 	var told []error
 	w, err := Create("/dev/full", "n1", func(err error) { told = append(told, err) })
 	if err != nil {

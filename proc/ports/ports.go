@@ -1,12 +1,17 @@
 // Package ports holds ports for nodes that a test starts.
 package ports
 
-import "syscall"
+import (
+	"runtime"
+	"syscall"
+)
 
 // Reservation holds a port until Close: a socket that is bound and does not listen. A node
 // can bind the port again and again (both sides set SO_REUSEADDR, and only one listens), but
 // the kernel gives it to nobody else: not to another reservation, in any process, nor to a
 // ":0" listener or an outgoing connection.
+//
+// Only Linux lets two sockets share an address in this way. Elsewhere, the port is free but not held.
 type Reservation struct {
 	fd   int
 	Port int
@@ -20,7 +25,12 @@ var (
 
 // Reserve binds port on an address; port 0 lets the kernel choose one that is free there.
 func Reserve(on [4]byte, port int) (Reservation, error) {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	syscall.ForkLock.RLock() // no child may inherit the socket
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err == nil {
+		syscall.CloseOnExec(fd)
+	}
+	syscall.ForkLock.RUnlock()
 	if err != nil {
 		return Reservation{}, err
 	}
@@ -37,6 +47,10 @@ func Reserve(on [4]byte, port int) (Reservation, error) {
 	if err != nil {
 		syscall.Close(fd)
 		return Reservation{}, err
+	}
+	if runtime.GOOS != "linux" {
+		syscall.Close(fd)
+		fd = -1
 	}
 	return Reservation{fd, name.(*syscall.SockaddrInet4).Port}, nil
 }

@@ -174,19 +174,7 @@ func TestHalfASpareIsGivenUpForASegment(t *testing.T) {
 	if st, err := os.Stat(filepath.Join(dir, WalName, walSpareName)); err != nil || st.Size() != 2*smallSegmentSize {
 		t.Fatal("no spare file:", err)
 	}
-	filler, err := os.Create(filepath.Join(dir, "filler"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer filler.Close()
-	const left = smallSegmentSize / 2 // for the file that names the segments
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.Fallocate(int(filler.Fd()), 0, 0, int64(st.Bavail)*st.Bsize-left); err != nil {
-		t.Fatal(err)
-	}
+	diskfault.FillSmall(t, dir, smallSegmentSize/2) // for the file that names the segments
 	next := uint64(2)
 	for ; len(segmentsOf(t, dir)) < 2; next++ {
 		if next > 20 {

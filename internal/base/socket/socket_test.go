@@ -34,7 +34,10 @@ func check(t *testing.T, err error) {
 func pair(t *testing.T, network string) (near, far *Conn) {
 	addr := "127.0.0.1:0"
 	if network == "unix" {
-		addr = filepath.Join(t.TempDir(), "s")
+		dir, err := os.MkdirTemp("", "s") // t.TempDir can be too long for a socket's path
+		check(t, err)
+		t.Cleanup(func() { os.RemoveAll(dir) })
+		addr = filepath.Join(dir, "s")
 	}
 	ln, err := net.Listen(network, addr)
 	check(t, err)

@@ -5,7 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // BoltSize returns the end of the last page that a bbolt file has in use.
@@ -79,4 +82,12 @@ func TempFile(t testing.TB, text string) string {
 	file := filepath.Join(t.TempDir(), "file")
 	Must(t, os.WriteFile(file, []byte(text), 0o600))
 	return file
+}
+
+// Redirect makes the descriptor fd refer to the file of the descriptor source. No child process inherits it.
+func Redirect(source, fd int) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	defer unix.CloseOnExec(fd)
+	return unix.Dup2(source, fd)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"testing"
 )
 
@@ -35,4 +36,12 @@ func Program(t testing.TB, name string) string {
 		Missing(t, "needs %s in PATH", name)
 	}
 	return path
+}
+
+// Linux calls [Missing] on another system. feature is what the test needs, such as /proc.
+func Linux(t testing.TB, feature string) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		Missing(t, "needs Linux for %s", feature)
+	}
 }
