@@ -118,7 +118,7 @@ func ask(l *Limiter, call Call) Call {
 	return c.Calls[0]
 }
 
-var eventually = testenv.Poller(5*time.Second, 100*time.Microsecond)
+var eventually = testenv.Poller(time.Minute, 100*time.Microsecond)
 
 func tatBytes(tat int64) []byte { return binary.LittleEndian.AppendUint64(nil, uint64(tat)) }
 

@@ -56,36 +56,38 @@ func TestAnUnknownOutcomeIsInDoubtOnlyForWhatWasProposed(t *testing.T) {
 }
 
 func TestAStuckBatchIsAnsweredAtTheDeadline(t *testing.T) {
-	f := newFake()
-	l := f.limiter(t, short)
-	limit := throttle(t, 9, 1, 60)
-	release, entered := make(chan struct{}), make(chan struct{}, 1)
-	f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
-		entered <- struct{}{}
-		<-release
-		return apply(), fsm.Applied
-	}
-	first := make(chan Call, 1)
-	go func() { first <- ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}) }()
-	<-entered
-	begun := time.Now()
-	second := ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1})
-	if second.Status != TryAgain {
-		t.Errorf("queued behind a stuck batch: %v, want TryAgain", second.Status)
-	}
-	if c := <-first; c.Status != InDoubt {
-		t.Errorf("in the stuck batch: %v, want InDoubt", c.Status)
-	}
-	if d := time.Since(begun); d > 2*time.Second {
-		t.Errorf("answered after %v", d)
-	}
-	f.commit = nil
-	close(release) // the entry is applied late
-	eventually(t, "the late batch is applied", func() bool { return f.f.Applied() == 1 })
-	// The chunk's memory is used again while the late round finishes.
-	if c := ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}); c.Status != OK || c.Verdict.Remaining != 8 {
-		t.Fatalf("after the late batch: %v %+v", c.Status, c.Verdict)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		l := f.limiter(t, short)
+		limit := throttle(t, 9, 1, 60)
+		release, entered := make(chan struct{}), make(chan struct{}, 1)
+		f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
+			entered <- struct{}{}
+			<-release
+			return apply(), fsm.Applied
+		}
+		first := make(chan Call, 1)
+		go func() { first <- ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}) }()
+		<-entered
+		begun := time.Now()
+		second := ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1})
+		if second.Status != TryAgain {
+			t.Errorf("queued behind a stuck batch: %v, want TryAgain", second.Status)
+		}
+		if c := <-first; c.Status != InDoubt {
+			t.Errorf("in the stuck batch: %v, want InDoubt", c.Status)
+		}
+		if d := time.Since(begun); d > 2*time.Second {
+			t.Errorf("answered after %v", d)
+		}
+		f.commit = nil
+		close(release) // the entry is applied late
+		eventually(t, "the late batch is applied", func() bool { return f.f.Applied() == 1 })
+		// The chunk's memory is used again while the late round finishes.
+		if c := ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}); c.Status != OK || c.Verdict.Remaining != 8 {
+			t.Fatalf("after the late batch: %v %+v", c.Status, c.Verdict)
+		}
+	})
 }
 
 // A leader whose disk hangs has a batch that does not end, and somebody else leads soon.
@@ -129,66 +131,72 @@ func TestWhatWaitsBehindAStuckBatchGoesToTheNextLeader(t *testing.T) {
 }
 
 func TestNoLeaderIsSaidAfterLeaderWait(t *testing.T) {
-	f := newFake()
-	f.leading.Store(false)
-	f.touch.Store(false)
-	l := f.limiter(t, func(c *Config) { *c = DefaultConfig() })
-	for name, await := range map[string]func(time.Duration) bool{
-		"unknown":     func(d time.Duration) bool { time.Sleep(d); return false },
-		"unreachable": func(time.Duration) bool { return true },
-	} {
-		f.await = await
-		begun := time.Now()
-		c := ask(l, Call{Op: Take, Key: []byte("k"), Limit: throttle(t, 9, 1, 60), Cost: 1})
-		if d := time.Since(begun); c.Status != ClusterDown || d < 150*time.Millisecond || d > 900*time.Millisecond {
-			t.Errorf("%s: %v after %v, want ClusterDown after about 200 ms", name, c.Status, d)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.leading.Store(false)
+		f.touch.Store(false)
+		l := f.limiter(t, func(c *Config) { *c = DefaultConfig() })
+		for name, await := range map[string]func(time.Duration) bool{
+			"unknown":     func(d time.Duration) bool { time.Sleep(d); return false },
+			"unreachable": func(time.Duration) bool { return true },
+		} {
+			f.await = await
+			begun := time.Now()
+			c := ask(l, Call{Op: Take, Key: []byte("k"), Limit: throttle(t, 9, 1, 60), Cost: 1})
+			if d := time.Since(begun); c.Status != ClusterDown || d < 150*time.Millisecond || d > 900*time.Millisecond {
+				t.Errorf("%s: %v after %v, want ClusterDown after about 200 ms", name, c.Status, d)
+			}
 		}
-	}
+	})
 }
 
 func TestALeaderLostJustBeforeTheDeadlineDoesNotAddLeaderWait(t *testing.T) {
-	f := newFake()
-	f.touch.Store(false)
-	f.await = func(d time.Duration) bool { time.Sleep(d); return false }
-	l := f.limiter(t, func(c *Config) { c.RequestTimeout, c.LeaderWait = 300*time.Millisecond, 10*time.Second })
-	f.commit = func(func() uint64) (uint64, fsm.Outcome) { // refused late, and then nobody leads
-		time.Sleep(200 * time.Millisecond)
-		f.leading.Store(false)
-		return 0, fsm.Refused
-	}
-	begun := time.Now()
-	c := ask(l, Call{Op: Take, Key: []byte("k"), Limit: throttle(t, 9, 1, 60), Cost: 1})
-	if d := time.Since(begun); c.Status == OK || c.Status == InDoubt || d > 2*time.Second {
-		t.Fatalf("%v after %v, with a request timeout of 300 ms", c.Status, d)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		f.touch.Store(false)
+		f.await = func(d time.Duration) bool { time.Sleep(d); return false }
+		l := f.limiter(t, func(c *Config) { c.RequestTimeout, c.LeaderWait = 300*time.Millisecond, 10*time.Second })
+		f.commit = func(func() uint64) (uint64, fsm.Outcome) { // refused late, and then nobody leads
+			time.Sleep(200 * time.Millisecond)
+			f.leading.Store(false)
+			return 0, fsm.Refused
+		}
+		begun := time.Now()
+		c := ask(l, Call{Op: Take, Key: []byte("k"), Limit: throttle(t, 9, 1, 60), Cost: 1})
+		if d := time.Since(begun); c.Status == OK || c.Status == InDoubt || d > 2*time.Second {
+			t.Fatalf("%v after %v, with a request timeout of 300 ms", c.Status, d)
+		}
+	})
 }
 
 func TestCloseTellsTheRoundInFlightAtItsDeadline(t *testing.T) {
-	f := newFake()
-	l := New(Config{RequestTimeout: 50 * time.Millisecond, LeaderWait: time.Millisecond, MaxQueue: 10, MaxQueueBytes: 1 << 20}, f.f, f, f)
-	release, entered := make(chan struct{}), make(chan struct{}, 1)
-	f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
-		entered <- struct{}{}
-		<-release
-		return apply(), fsm.Applied
-	}
-	answered := make(chan Status, 1)
-	go func() {
-		answered <- ask(l, Call{Op: Take, Key: []byte("k"), Limit: throttle(t, 9, 1, 60), Cost: 1}).Status
-	}()
-	<-entered
-	closed := make(chan struct{})
-	go func() { l.Close(); close(closed) }()
-	select {
-	case s := <-answered:
-		if s != InDoubt {
-			t.Errorf("%v, want InDoubt", s)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		l := New(Config{RequestTimeout: 50 * time.Millisecond, LeaderWait: time.Millisecond, MaxQueue: 10, MaxQueueBytes: 1 << 20}, f.f, f, f)
+		release, entered := make(chan struct{}), make(chan struct{}, 1)
+		f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
+			entered <- struct{}{}
+			<-release
+			return apply(), fsm.Applied
 		}
-	case <-time.After(5 * time.Second):
-		t.Error("Close left the caller of a stuck batch waiting")
-	}
-	close(release)
-	<-closed
+		answered := make(chan Status, 1)
+		go func() {
+			answered <- ask(l, Call{Op: Take, Key: []byte("k"), Limit: throttle(t, 9, 1, 60), Cost: 1}).Status
+		}()
+		<-entered
+		closed := make(chan struct{})
+		go func() { l.Close(); close(closed) }()
+		select {
+		case s := <-answered:
+			if s != InDoubt {
+				t.Errorf("%v, want InDoubt", s)
+			}
+		case <-time.After(5 * time.Second):
+			t.Error("Close left the caller of a stuck batch waiting")
+		}
+		close(release)
+		<-closed
+	})
 }
 
 func TestABrokenForwardIsInDoubtAndNeverSentAgain(t *testing.T) {

@@ -1,13 +1,13 @@
 package resp
 
 import (
-	"errors"
 	"io"
 	"net"
 	"runtime"
 	"strconv"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -54,10 +54,12 @@ func TestConnectionCapOfOneAddress(t *testing.T) {
 }
 
 func TestIdleTimeout(t *testing.T) {
-	_, addr := listen(t, Config{IdleTimeout: 50 * time.Millisecond}, newFakeLimiter())
-	c := dial(t, addr)
-	io.WriteString(c, "PING\r\n*1\r\n$4")
-	expectClosed(t, c, "+PONG\r\n")
+	synctest.Test(t, func(t *testing.T) {
+		_, dial := listenInMemory(t, Config{IdleTimeout: 50 * time.Millisecond})
+		c := dial()
+		io.WriteString(c, "PING\r\n*1\r\n$4")
+		expectClosed(t, c, "+PONG\r\n")
+	})
 }
 
 // An idle connection holds no buffers, so ten thousand of them are no burden.
@@ -87,8 +89,7 @@ func TestIdleConnectionsAreCheap(t *testing.T) {
 			t.Fatal(err)
 		}
 		fds = append(fds, fd)
-		local := &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 1, byte(i % 200)}} // enough ports
-		if err := errors.Join(syscall.Bind(fd, local), syscall.Connect(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}})); err != nil {
+		if err := syscall.Connect(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := syscall.Write(fd, []byte("PING\r\n")); err != nil {

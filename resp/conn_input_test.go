@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"limitd/internal/base/buffers"
@@ -85,27 +86,29 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 
 // A large command has a time to be whole; a small one, and one after another, have not.
 func TestLargeHalfSentCommandsMustGetWhole(t *testing.T) {
-	s, addr := listen(t, Config{}, newFakeLimiter())
-	s.wholeWithin = 300 * time.Millisecond
-	small, large := dial(t, addr), dial(t, addr)
-	io.WriteString(small, "PIN")
-	b := commandBytes("ECHO", strings.Repeat("x", 60<<10))
-	large.Write(b[:40<<10])
-	expectClosed(t, large, "")
-	io.WriteString(small, "G\r\n")
-	expect(t, small, "+PONG\r\n")
+	synctest.Test(t, func(t *testing.T) {
+		s, dial := listenInMemory(t, Config{})
+		s.wholeWithin = 300 * time.Millisecond
+		small, large := dial(), dial()
+		io.WriteString(small, "PIN")
+		b := commandBytes("ECHO", strings.Repeat("x", 60<<10))
+		large.Write(b[:40<<10])
+		expectClosed(t, large, "")
+		io.WriteString(small, "G\r\n")
+		expect(t, small, "+PONG\r\n")
 
-	// One large command behind the other, each cut in the middle, for longer than one has.
-	busy := dial(t, addr)
-	busy.Write(b[:40<<10])
-	for began := time.Now(); time.Since(began) < 2*s.wholeWithin; {
-		busy.Write(append(b[40<<10:len(b):len(b)], b[:40<<10]...))
+		// One large command behind the other, each cut in the middle, for longer than one has.
+		busy := dial()
+		busy.Write(b[:40<<10])
+		for range 4 {
+			time.Sleep(s.wholeWithin / 2)
+			busy.Write(append(b[40<<10:len(b):len(b)], b[:40<<10]...))
+			expect(t, busy, string(b[14:]))
+		}
+		busy.Write(b[40<<10:])
 		expect(t, busy, string(b[14:]))
-	}
-	busy.Write(b[40<<10:])
-	expect(t, busy, string(b[14:]))
-	idle := time.Now()
-	eventually(t, "it may be idle again", func() bool { return time.Since(idle) > 2*s.wholeWithin })
-	io.WriteString(busy, "PING\r\n")
-	expect(t, busy, "+PONG\r\n")
+		time.Sleep(2 * s.wholeWithin)
+		io.WriteString(busy, "PING\r\n")
+		expect(t, busy, "+PONG\r\n")
+	})
 }

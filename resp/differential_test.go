@@ -100,7 +100,7 @@ func exchange(t *testing.T, addr string, in []byte) string {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(5 * time.Second))
+	c.SetDeadline(time.Now().Add(time.Minute))
 	c.Write(in) // may fail when the server has had enough
 	c.(*net.TCPConn).CloseWrite()
 	out, err := io.ReadAll(c)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"limitd/algo"
+	"limitd/internal/testutil/memnet"
 	"limitd/internal/testutil/nettest"
 	"limitd/internal/testutil/testenv"
 	"limitd/limiter"
@@ -280,10 +281,29 @@ func (s *session) do(args ...string) string {
 // listen serves on loopback until the test ends.
 func listen(tb testing.TB, cfg Config, l Limiter) (*Server, string) {
 	tb.Helper()
+	ln := nettest.Listen(tb)
+	return serveOn(tb, ln, cfg, l), ln.Addr().String()
+}
+
+// listenInMemory is listen for a test in virtual time.
+func listenInMemory(t *testing.T, cfg Config) (s *Server, dial func() net.Conn) {
+	var network memnet.Network
+	addr := network.FreeAddr()
+	ln, err := network.Listen(t.Context(), addr)
+	testenv.Must(t, err)
+	return serveOn(t, ln, cfg, newFakeLimiter()), func() net.Conn {
+		c, err := network.Dial(t.Context(), addr, time.Time{})
+		testenv.Must(t, err)
+		c.SetDeadline(time.Now().Add(15 * time.Second))
+		t.Cleanup(func() { c.Close() })
+		return c
+	}
+}
+
+func serveOn(tb testing.TB, ln net.Listener, cfg Config, l Limiter) *Server {
 	if cfg.Logger == nil {
 		cfg.Logger = quiet()
 	}
-	ln := nettest.Listen(tb)
 	s := NewServer(cfg, l, newFakeAdmin())
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ln) }()
@@ -293,7 +313,7 @@ func listen(tb testing.TB, cfg Config, l Limiter) (*Server, string) {
 			tb.Errorf("Serve: %v", err)
 		}
 	})
-	return s, ln.Addr().String()
+	return s
 }
 
 // dial connects; every read and write of a test must be over in a while.

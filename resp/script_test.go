@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -49,10 +50,15 @@ func TestScripts(t *testing.T) {
 		for _, script := range strings.Split("\n"+text, "\n== ")[1:] {
 			name, lines, _ := strings.Cut(script, "\n")
 			t.Run(name, func(t *testing.T) {
-				for _, async := range []bool{false, true} {
-					newScripted(t, false).durable(async).run(lines)
-					newScripted(t, true).durable(async).run(lines)
-				}
+				synctest.Test(t, func(t *testing.T) {
+					time.Sleep(time.Until(testnode.Start))
+					newScripted(t, false).run(lines)
+					newScripted(t, true).durable(true).run(lines)
+					if !testing.Short() {
+						newScripted(t, true).run(lines)
+						newScripted(t, false).durable(true).run(lines)
+					}
+				})
 			})
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -148,8 +149,10 @@ func (m *member) stop(t *testing.T) {
 
 type group []*member
 
+// newGroup starts three members. It needs virtual time, in which no leader loses its lease by chance.
 func newGroup(t *testing.T) group {
 	t.Helper()
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // some of Raft's goroutines end on a timer
 	var g group
 	var conf raft.Configuration
 	for i := range 3 {
@@ -213,9 +216,9 @@ func (g group) leader(t *testing.T) (l *member) {
 func (g group) put(t *testing.T, prefix string, n int) {
 	t.Helper()
 	for i := range n {
-		eventually(t, "an entry is applied", func() bool {
-			return g.leader(t).raft.Apply(fmt.Appendf(nil, "%s%d=%d", prefix, i, i), time.Second).Error() == nil
-		})
+		if err := g.leader(t).raft.Apply(fmt.Appendf(nil, "%s%d=%d", prefix, i, i), time.Second).Error(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
@@ -260,187 +263,199 @@ func inMemory(state map[string]string) map[string]string {
 }
 
 func TestRaftRestartsFromTheFile(t *testing.T) {
-	g := newGroup(t)
-	g.put(t, "a", 20)
-	g.agree(t)
-	g.put(t, "b", 5)
-	for _, m := range g {
-		m.stop(t)
-		m.raft = nil
-		m.start(t)
-		g.connect()
-		if m.fsm.restored != 1 {
-			t.Fatal(m.id, "restored", m.fsm.restored, "times")
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		g.put(t, "a", 20)
+		g.agree(t)
+		g.put(t, "b", 5)
+		for _, m := range g {
+			m.stop(t)
+			m.raft = nil
+			m.start(t)
+			g.connect()
+			if m.fsm.restored != 1 {
+				t.Fatal(m.id, "restored", m.fsm.restored, "times")
+			}
+			if err := m.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+				t.Log("a snapshot right after the restart:", err) // refused until a configuration entry is applied again
+			}
+			g.put(t, "c", 5)
 		}
-		if err := m.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-			t.Log("a snapshot right after the restart:", err) // refused until a configuration entry is applied again
-		}
-		g.put(t, "c", 5)
-	}
-	g.agree(t)
+		g.agree(t)
+	})
 }
 
 func TestRaftInstallsOnAFollowerThatLags(t *testing.T) {
-	g := newGroup(t)
-	g.put(t, "a", 10)
-	g.agree(t)
-	l := g.leader(t)
-	lagging := g[0]
-	if lagging == l {
-		lagging = g[1]
-	}
-	g.cut(lagging)
-	g.put(t, "b", 20)
-	l = g.leader(t)
-	if err := l.raft.Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	if first, _ := l.logs.FirstIndex(); first <= lagging.fsm.applied() {
-		t.Fatal("the log still reaches back; nothing will be installed")
-	}
-	g.connect()
-	eventually(t, "the install", func() bool {
-		lagging.fsm.mu.Lock()
-		defer lagging.fsm.mu.Unlock()
-		return lagging.fsm.restored > 0
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		g.put(t, "a", 10)
+		g.agree(t)
+		l := g.leader(t)
+		lagging := g[0]
+		if lagging == l {
+			lagging = g[1]
+		}
+		g.cut(lagging)
+		g.put(t, "b", 20)
+		l = g.leader(t)
+		if err := l.raft.Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		if first, _ := l.logs.FirstIndex(); first <= lagging.fsm.applied() {
+			t.Fatal("the log still reaches back; nothing will be installed")
+		}
+		g.connect()
+		eventually(t, "the install", func() bool {
+			lagging.fsm.mu.Lock()
+			defer lagging.fsm.mu.Unlock()
+			return lagging.fsm.restored > 0
+		})
+		g.put(t, "c", 5)
+		g.agree(t)
+		lagging.stop(t)
+		lagging.raft = nil
+		lagging.start(t)
+		g.connect()
+		g.agree(t)
 	})
-	g.put(t, "c", 5)
-	g.agree(t)
-	lagging.stop(t)
-	lagging.raft = nil
-	lagging.start(t)
-	g.connect()
-	g.agree(t)
 }
 
 // Raft hands over every install of the right term, however late it comes.
 func TestRaftGivesALateInstallAndTheStoreRefusesIt(t *testing.T) {
-	g := newGroup(t)
-	g.put(t, "a", 10)
-	g.agree(t)
-	l := g.leader(t)
-	v := g[0]
-	if v == l {
-		v = g[1]
-	}
-	meta, body := stream(t, l.store)
-	deliver := func() (raft.InstallSnapshotResponse, error) {
-		req := raft.InstallSnapshotRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.id), Addr: []byte(l.id)}, SnapshotVersion: 1,
-			Term: l.raft.CurrentTerm(), LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
-			Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		g.put(t, "a", 10)
+		g.agree(t)
+		l := g.leader(t)
+		v := g[0]
+		if v == l {
+			v = g[1]
 		}
-		var resp raft.InstallSnapshotResponse
-		err := l.trans.InstallSnapshot(v.id, raft.ServerAddress(v.id), &req, &resp, bytes.NewReader(body))
-		return resp, err
-	}
-	eventually(t, "the follower has a snapshot at the same index", func() bool { // its barrier may come later
-		_ = v.raft.Snapshot().Error()
-		x, _ := v.store.Meta()
-		return x.Index == meta.Index
+		meta, body := stream(t, l.store)
+		deliver := func() (raft.InstallSnapshotResponse, error) {
+			req := raft.InstallSnapshotRequest{
+				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.id), Addr: []byte(l.id)}, SnapshotVersion: 1,
+				Term: l.raft.CurrentTerm(), LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
+				Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
+			}
+			var resp raft.InstallSnapshotResponse
+			err := l.trans.InstallSnapshot(v.id, raft.ServerAddress(v.id), &req, &resp, bytes.NewReader(body))
+			return resp, err
+		}
+		eventually(t, "the follower has a snapshot at the same index", func() bool { // its barrier may come later
+			_ = v.raft.Snapshot().Error()
+			x, _ := v.store.Meta()
+			return x.Index == meta.Index
+		})
+		was := inode(t, v.store)
+		if resp, err := deliver(); err != nil || !resp.Success {
+			t.Fatal("equal to the file:", resp, err)
+		}
+		if inode(t, v.store) != was {
+			t.Fatal("equal to the file, and renamed")
+		}
+		g.put(t, "b", 5)
+		last := l.fsm.applied()
+		eventually(t, "the follower follows", func() bool { return v.fsm.applied() == last })
+		if resp, err := deliver(); err == nil || resp.Success || !strings.Contains(err.Error(), ErrStale.Error()) {
+			t.Fatal("older than what is applied:", resp, err)
+		}
+		if err := v.raft.Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		if resp, err := deliver(); err == nil || resp.Success {
+			t.Fatal("older than the file:", resp, err)
+		}
+		if v.fsm.applied() < last {
+			t.Fatal("went back")
+		}
+		g.put(t, "c", 5)
+		g.agree(t)
 	})
-	was := inode(t, v.store)
-	if resp, err := deliver(); err != nil || !resp.Success {
-		t.Fatal("equal to the file:", resp, err)
-	}
-	if inode(t, v.store) != was {
-		t.Fatal("equal to the file, and renamed")
-	}
-	g.put(t, "b", 5)
-	last := l.fsm.applied()
-	eventually(t, "the follower follows", func() bool { return v.fsm.applied() == last })
-	if resp, err := deliver(); err == nil || resp.Success || !strings.Contains(err.Error(), ErrStale.Error()) {
-		t.Fatal("older than what is applied:", resp, err)
-	}
-	if err := v.raft.Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	if resp, err := deliver(); err == nil || resp.Success {
-		t.Fatal("older than the file:", resp, err)
-	}
-	if v.fsm.applied() < last {
-		t.Fatal("went back")
-	}
-	g.put(t, "c", 5)
-	g.agree(t)
 }
 
 func TestRaftSnapshotFutureGivesTheStream(t *testing.T) {
-	g := newGroup(t)
-	g.put(t, "a", 10)
-	l := g.leader(t)
-	f := l.raft.Snapshot()
-	if err := f.Error(); err != nil {
-		t.Fatal(err)
-	}
-	m, rc, err := f.Open()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer rc.Close()
-	info, err := Inspect(rc)
-	if err != nil || info.Bytes != m.Size || info.Records != 10 || info.Header.Last > m.Index {
-		t.Fatalf("%+v %+v %v", info, m, err)
-	}
-	f = l.raft.Snapshot()
-	if err := f.Error(); err != nil {
-		t.Fatal("again, at the same index:", err)
-	}
-	g.put(t, "b", 3)
-	if err := l.raft.Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := f.Open(); !errors.Is(err, ErrNoSnapshot) {
-		t.Fatal("a future whose snapshot has been replaced:", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		g.put(t, "a", 10)
+		l := g.leader(t)
+		f := l.raft.Snapshot()
+		if err := f.Error(); err != nil {
+			t.Fatal(err)
+		}
+		m, rc, err := f.Open()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rc.Close()
+		info, err := Inspect(rc)
+		if err != nil || info.Bytes != m.Size || info.Records != 10 || info.Header.Last > m.Index {
+			t.Fatalf("%+v %+v %v", info, m, err)
+		}
+		f = l.raft.Snapshot()
+		if err := f.Error(); err != nil {
+			t.Fatal("again, at the same index:", err)
+		}
+		g.put(t, "b", 3)
+		if err := l.raft.Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := f.Open(); !errors.Is(err, ErrNoSnapshot) {
+			t.Fatal("a future whose snapshot has been replaced:", err)
+		}
+	})
 }
 
 // A Persist that fails loses nothing: Release gives the records back and the next snapshot has them.
 func TestRaftSnapshotThatFailsIsMadeUpFor(t *testing.T) {
-	g := newGroup(t)
-	g.put(t, "a", 10)
-	g.agree(t)
-	g.put(t, "b", 5)
-	l := g.leader(t)
-	l.store.mu.Lock()
-	l.store.meta.Index += 1000 // as if an install had come in between
-	l.store.mu.Unlock()
-	if err := l.raft.Snapshot().Error(); err == nil || !strings.Contains(err.Error(), ErrSuperseded.Error()) {
-		t.Fatal(err)
-	}
-	l.store.mu.Lock()
-	l.store.meta.Index -= 1000
-	l.store.mu.Unlock()
-	g.put(t, "c", 1)
-	g.agree(t)
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		g.put(t, "a", 10)
+		g.agree(t)
+		g.put(t, "b", 5)
+		l := g.leader(t)
+		l.store.mu.Lock()
+		l.store.meta.Index += 1000 // as if an install had come in between
+		l.store.mu.Unlock()
+		if err := l.raft.Snapshot().Error(); err == nil || !strings.Contains(err.Error(), ErrSuperseded.Error()) {
+			t.Fatal(err)
+		}
+		l.store.mu.Lock()
+		l.store.meta.Index -= 1000
+		l.store.mu.Unlock()
+		g.put(t, "c", 1)
+		g.agree(t)
+	})
 }
 
 // The dead majority's state, recovered under another configuration at the same index.
 func TestRaftRecoverClusterRewritesTheMeta(t *testing.T) {
-	g := newGroup(t)
-	g.put(t, "a", 10)
-	g.agree(t)
-	m := g[0]
-	m.stop(t)
-	m.raft = nil
-	alone := raft.Configuration{Servers: []raft.Server{{ID: m.id, Address: raft.ServerAddress(m.id)}}}
-	for range 2 {
-		m.store = openTest(t, m.dir, Options{})
-		before := contents(t, m.store)
-		m.fsm = &toy{store: m.store, state: map[string]string{}, dirty: map[string]bool{}}
-		c := raft.DefaultConfig()
-		c.LocalID = m.id
-		c.Logger = hclog.New(&hclog.LoggerOptions{Output: io.Discard})
-		_, trans := raft.NewInmemTransport("")
-		if err := raft.RecoverCluster(c, m.fsm, m.logs, m.logs, m.store, trans, alone); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t)
+		g.put(t, "a", 10)
+		g.agree(t)
+		m := g[0]
+		m.stop(t)
+		m.raft = nil
+		alone := raft.Configuration{Servers: []raft.Server{{ID: m.id, Address: raft.ServerAddress(m.id)}}}
+		for range 2 {
+			m.store = openTest(t, m.dir, Options{})
+			before := contents(t, m.store)
+			m.fsm = &toy{store: m.store, state: map[string]string{}, dirty: map[string]bool{}}
+			c := raft.DefaultConfig()
+			c.LocalID = m.id
+			c.Logger = hclog.New(&hclog.LoggerOptions{Output: io.Discard})
+			_, trans := raft.NewInmemTransport("")
+			if err := raft.RecoverCluster(c, m.fsm, m.logs, m.logs, m.store, trans, alone); err != nil {
+				t.Fatal(err)
+			}
+			if x, _ := m.store.Meta(); len(x.Configuration.Servers) != 1 {
+				t.Fatalf("%+v", x)
+			}
+			if got := contents(t, m.store); !maps.Equal(got, before) {
+				t.Fatalf("got %v, had %v", got, before)
+			}
+			m.store.Close()
 		}
-		if x, _ := m.store.Meta(); len(x.Configuration.Servers) != 1 {
-			t.Fatalf("%+v", x)
-		}
-		if got := contents(t, m.store); !maps.Equal(got, before) {
-			t.Fatalf("got %v, had %v", got, before)
-		}
-		m.store.Close()
-	}
+	})
 }

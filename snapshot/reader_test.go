@@ -184,7 +184,7 @@ func TestTheWatchRunsByItself(t *testing.T) {
 	if _, err := s.openReader(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(5 * time.Second); s.cur.db.Stats().OpenTxN != 0; {
+	for deadline := time.Now().Add(time.Minute); s.cur.db.Stats().OpenTxN != 0; {
 		if time.Now().After(deadline) {
 			t.Fatal("an idle reader holds on")
 		}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -56,14 +57,10 @@ func TestCountGoesOnWhereItWasAfterKillOfTheLeader(t *testing.T) {
 
 	pids := framework.LocalPIDs(t, local.Out.String())
 	dead := -1
-	for i, c := range clients {
-		if c.InfoFields()["raft_role"] == "leader" {
-			dead = i
-		}
-	}
-	if dead < 0 {
-		t.Fatal("no node says that it leads")
-	}
+	framework.Eventually(t, 20*time.Second, "a node says that it leads", func() bool {
+		dead = slices.IndexFunc(clients, func(c framework.Client) bool { return c.InfoFields()["raft_role"] == "leader" })
+		return dead >= 0
+	})
 	if pid := clients[dead].InfoFields()["process_id"]; pid != strconv.Itoa(pids[dead]) {
 		t.Errorf("n%d says its process_id is %s, limitd local printed %d", dead+1, pid, pids[dead])
 	}
@@ -75,9 +72,9 @@ func TestCountGoesOnWhereItWasAfterKillOfTheLeader(t *testing.T) {
 		return strings.Contains(local.Out.String(), fmt.Sprintf("n%d (pid %d) has died: signal: killed", dead+1, pids[dead]))
 	})
 	// On a busy machine, an election can outlast the time for which a call waits.
-	framework.Eventually(t, 20*time.Second, "a new leader", func() bool {
+	framework.Eventually(t, 20*time.Second, "both survivors know a new leader", func() bool {
 		leader := survivor.InfoFields()["raft_leader_id"]
-		return leader != "" && leader != fmt.Sprint("n", dead+1)
+		return leader != "" && leader != fmt.Sprint("n", dead+1) && leader == clients[(dead+2)%3].InfoFields()["raft_leader_id"]
 	})
 	remaining--
 	if r := survivor.MustThrottle("user:42", 15, 16, 86400, 1); r[0] != 0 || r[2] != int64(remaining) {

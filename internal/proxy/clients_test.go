@@ -24,7 +24,7 @@ func inEachOutage(t *testing.T, test func(r *rig, begin, end func())) {
 	for name, set := range outages {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t, func(cfg *Config, node *resp.Config) {
+			r := newSilenceRig(t, func(cfg *Config, node *resp.Config) {
 				shortTimeout(cfg, node)
 				withUsers(cfg, node)
 			})
@@ -140,7 +140,8 @@ func TestHashFromAnOutageWorksAfterIt(t *testing.T) {
 }
 
 func TestErrorsLetIORedisFinishItsHandshake(t *testing.T) {
-	r := newRig(t, shortTimeout)
+	t.Parallel()
+	r := newSilenceRig(t, shortTimeout)
 	outages["no node"](r, true)
 	c := r.dial(r.addr)
 	for command, want := range map[string]string{"AUTH x": "no password is set", "HELLO 3": "no password is set", "INFO": "NOPERM"} {

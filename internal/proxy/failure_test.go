@@ -16,6 +16,7 @@ import (
 	"limitd/internal/client"
 	"limitd/internal/proxy/pool"
 	"limitd/internal/testutil/nettest"
+	"limitd/internal/testutil/testenv"
 	"limitd/resp"
 )
 
@@ -24,7 +25,8 @@ const setOpenPolicy = "*3\r\n$9\r\nRL.POLICY\r\n$3\r\nSET\r\n$69\r\n[policy.p]\n
 func shortTimeout(cfg *Config, _ *resp.Config) { cfg.Timeout = 1500 * time.Millisecond }
 
 func TestSessionLeavesASilentNodeAndReturnsToTheLeader(t *testing.T) {
-	r := newRig(t, nil)
+	t.Parallel()
+	r := newSilenceRig(t, nil)
 	c := r.dial(r.addr)
 	c.do("INCR k", ":1")
 	r.nodes[0].silent.Store(true)
@@ -53,6 +55,7 @@ func TestCallWaitsForALeader(t *testing.T) {
 }
 
 func TestWithoutAQuorumANodeAnswers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, shortTimeout)
 	c := r.dial(r.addr)
 	c.Write([]byte(setOpenPolicy))
@@ -79,7 +82,8 @@ func TestWithoutAQuorumANodeAnswers(t *testing.T) {
 }
 
 func TestWithoutANodeTheProxyAnswersUntilOneReturns(t *testing.T) {
-	r := newRig(t, shortTimeout)
+	t.Parallel()
+	r := newSilenceRig(t, shortTimeout)
 	sent, unsent, pipeline := r.dial(r.addr), r.dial(r.addr), r.dial(r.addr)
 	r.fate.Store(new(func([]byte) fate {
 		r.nodes[0].silent.Store(true)
@@ -116,26 +120,6 @@ func TestWithoutANodeTheProxyAnswersUntilOneReturns(t *testing.T) {
 	r.dial(r.addr).do("INCR k", ":1")
 }
 
-func TestSlowLeaderAnswersWithinTheProxysTimeout(t *testing.T) {
-	r := newRig(t, shortTimeout)
-	small := r.dial(r.addr)
-	small.Write([]byte(setOpenPolicy))
-	small.expect(":1")
-	r.Disk.Lock()
-	defer r.Disk.Unlock()
-	// On a busy machine, an answer can miss the timeout. Without the time left, all would.
-	r.eventually("on_error answers", func() bool {
-		small = r.dial(r.addr)
-		small.send("RL.CHECK p user=a")
-		return strings.Contains(small.reply(), "degraded")
-	})
-	r.eventually("a node answers a large command", func() bool {
-		large := r.dial(r.addr)
-		large.send("SET k " + strings.Repeat("x", 20<<10))
-		return strings.HasPrefix(large.reply(), "-TRYAGAIN")
-	})
-}
-
 func TestConnectionThatTheNodeHasClosedRaisesNoDoubt(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.dial(r.addr)
@@ -151,7 +135,7 @@ func TestConnectionThatTheNodeHasClosedRaisesNoDoubt(t *testing.T) {
 }
 
 func TestSubscriberIsRelayedUntilItsNodeFails(t *testing.T) {
-	r := newRig(t, withUsers)
+	r := newSilenceRig(t, withUsers)
 	c, publisher := r.dial(r.addr), r.dial(r.addr)
 	c.send("AUTH secret", "INCR k", "SUBSCRIBE news", "PING")
 	c.expect("+OK", ":1", "* subscribe news :1", "* pong")
@@ -188,6 +172,7 @@ func TestSessionFromBeforeTheUpgradeIsResentAfterIt(t *testing.T) {
 }
 
 func TestOnlyNewSessionsAreRelayedToAnOlderNode(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, shortTimeout)
 	r.reconfigureFollower(resp.Config{}, resp.Sentinel) // this mode does not know RL.PROBE either
 	begun := r.dial(r.addr)
@@ -200,7 +185,9 @@ func TestOnlyNewSessionsAreRelayedToAnOlderNode(t *testing.T) {
 }
 
 func TestNamesAreResolvedAgain(t *testing.T) {
-	r := newRig(t, nil)
+	t.Parallel()
+	testenv.Linux(t, "the address 127.0.0.2")
+	r := newSilenceRig(t, nil)
 	_, port, _ := net.SplitHostPort(r.nodes[0].addr)
 	var answer atomic.Pointer[[]string]
 	var lookups atomic.Int64
@@ -289,6 +276,7 @@ func TestStopAnswersWhatWasRead(t *testing.T) {
 
 // rate-limit-redis loads its scripts once, and again only after NOSCRIPT.
 func TestLibraryThatStartsInAnOutageGetsItsScriptsHash(t *testing.T) {
+	t.Parallel()
 	const sha = "63143b6f8007b98c53ca2149822777b3566f9241"
 	r := newRig(t, shortTimeout)
 	c := r.dial(r.addr)

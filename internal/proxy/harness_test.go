@@ -91,6 +91,7 @@ func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 	quiet := slog.New(slog.DiscardHandler)
 	cfg, nodeCfg := DefaultConfig(), resp.Config{Logger: quiet}
 	cfg.quiet = time.Second
+	cfg.silence = patience
 	var targets []client.Target
 	cfg.Timeout, cfg.Log = patience, quiet
 	cfg.Targets = func() ([]client.Target, error) { return targets, nil }
@@ -113,6 +114,17 @@ func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 	}
 	r.startProxy(cfg)
 	return r
+}
+
+// newSilenceRig is newRig with the real silence timeout, for a test in which packets are dropped.
+// Other tests do without it, because on a busy machine the proxy would give up a healthy node.
+func newSilenceRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
+	return newRig(t, func(cfg *Config, node *resp.Config) {
+		cfg.silence = defaultSilence
+		if configure != nil {
+			configure(cfg, node)
+		}
+	})
 }
 
 func (r *rig) startProxy(cfg Config) {

@@ -211,7 +211,8 @@ func TestBatchInDoubtStaysInItsHistory(t *testing.T) {
 }
 
 func TestOneAddressLeadsToTwoNodes(t *testing.T) {
-	r := newRig(t, nil)
+	t.Parallel()
+	r := newSilenceRig(t, nil)
 	var turn atomic.Int64
 	balancer := nettest.Start(t, func(from net.Conn) { r.nodes[turn.Add(1)%2].relay(from) })
 	r.stop()

@@ -36,7 +36,7 @@ func (r *rig) beginOutage() {
 
 func TestQuietProxyHasTwoConnectionsUntilCallsOverlap(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.quiet, cfg.silence = time.Hour, patience })
+	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.quiet = time.Hour })
 	first, second, follower := r.dial(r.addr), r.dial(r.addr), r.nodes[1]
 	open := func(want int64) func() bool {
 		return func() bool { return follower.opened.Load()-follower.closed.Load() == want }
@@ -55,7 +55,7 @@ func TestQuietProxyHasTwoConnectionsUntilCallsOverlap(t *testing.T) {
 
 func TestQuietProxyLeavesANodeThatHangs(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, onlyCallsSweep)
+	r := newSilenceRig(t, onlyCallsSweep)
 	r.awaitQuiet()
 	r.fate.Store(new(func([]byte) fate {
 		r.nodes[0].silent.Store(true)
@@ -69,7 +69,7 @@ func TestQuietProxyLeavesANodeThatHangs(t *testing.T) {
 
 func TestWaitingCallLeavesANodeThatHangs(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, onlyCallsSweep)
+	r := newSilenceRig(t, onlyCallsSweep)
 	c := r.dial(r.addr)
 	c.do("RL.TAKE k 1/50s", "* :1")
 	c.send("RL.TAKE k 1/50s WAIT 60s")
@@ -81,7 +81,7 @@ func TestWaitingCallLeavesANodeThatHangs(t *testing.T) {
 
 func TestDroppedLinksCostAPause(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.quiet, cfg.Timeout = time.Hour, DefaultConfig().Timeout })
+	r := newSilenceRig(t, func(cfg *Config, _ *resp.Config) { cfg.quiet, cfg.Timeout = time.Hour, DefaultConfig().Timeout })
 	c := r.dial(r.addr)
 	for _, step := range [][2]string{
 		{"CLIENT KILL ID 999", ":0"}, // it would not be repeated
@@ -118,7 +118,7 @@ func TestRefusedProxyBacksOff(t *testing.T) {
 
 func TestFirstCallAfterAnOutageFindsTheNodes(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, onlyCallsSweep)
+	r := newSilenceRig(t, onlyCallsSweep)
 	closed := nettest.Start(t, func(c net.Conn) { c.Close() })
 	r.beginOutage()
 	for _, n := range r.nodes {
@@ -134,7 +134,7 @@ func TestFirstCallAfterAnOutageFindsTheNodes(t *testing.T) {
 
 func TestFirstCallAfterAnOutageOutlivesTheSurvivorsDroppedLinks(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, onlyCallsSweep)
+	r := newSilenceRig(t, onlyCallsSweep)
 	lost, survivor := r.nodes[0], r.nodes[1]
 	r.beginOutage()
 	lost.behind.Store(nettest.Start(t, func(c net.Conn) { c.Close() }))

@@ -164,7 +164,7 @@ func TestAdministrativeChangeIsNotRepeated(t *testing.T) {
 }
 
 func TestRemovedPasswordEndsAMovingSession(t *testing.T) {
-	r := newRig(t, withUsers)
+	r := newSilenceRig(t, withUsers)
 	r.reconfigureFollower(resp.Config{Users: []resp.User{{Name: "default", Password: sha256.Sum256([]byte("new"))}}}, resp.Standalone)
 
 	c := r.dial(r.addr)

@@ -16,7 +16,6 @@ import (
 func oneConnection(cfg *Config, node *resp.Config) {
 	withUsers(cfg, node)
 	cfg.MaxShared = 1
-	cfg.silence = patience
 }
 
 // ownCommands returns random commands on keys that only the nth session uses.
@@ -105,7 +104,7 @@ func (r *rig) sendAsGroup(clients []*conn, commands ...string) {
 }
 
 func TestBadPartHarmsOnlyItsClient(t *testing.T) {
-	r := newRig(t, func(cfg *Config, node *resp.Config) { cfg.MaxShared, cfg.silence, node.MaxArgs = 1, patience, 10 })
+	r := newRig(t, func(cfg *Config, node *resp.Config) { cfg.MaxShared, node.MaxArgs = 1, 10 })
 	large, invalid, plain := r.dial(r.addr), r.dial(r.addr), r.dial(r.addr)
 	for range 2 {
 		large.do("RPUSH large "+strings.Repeat("x", 40_000), ":")
@@ -138,7 +137,7 @@ func TestShortSessionsOpenNoConnections(t *testing.T) {
 }
 
 func TestWaitersAndSubscribersLeaveThePoolFree(t *testing.T) {
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.MaxShared, cfg.silence = 1, patience })
+	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.MaxShared = 1 })
 	c := r.dial(r.addr)
 	c.do("RL.TAKE k 1/1d", "* :1")
 	r.dial(r.addr).do("SUBSCRIBE news", "* subscribe")
@@ -156,6 +155,7 @@ func TestWaitersAndSubscribersLeaveThePoolFree(t *testing.T) {
 }
 
 func TestClientCommandsActOnSessions(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, oneConnection)
 	direct := r.dial(r.nodes[0].direct)
 	direct.do("AUTH secret", "+OK")

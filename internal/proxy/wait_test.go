@@ -62,6 +62,7 @@ func TestLateCopyOfADeniedWaitIsNotAdmitted(t *testing.T) {
 }
 
 func TestWaitMovesWithEachFailure(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout = 3 * time.Second })
 	c, direct := r.dial(r.addr), r.dial(r.nodes[0].direct)
 	c.do("RL.TAKE k 1/1d", "* :1")
@@ -127,7 +128,7 @@ func TestWaitEndsWithItsClient(t *testing.T) {
 func TestCallSpendsItsWaitOnGettingAConnection(t *testing.T) {
 	t.Parallel()
 	const timeout = 3 * time.Second
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout, cfg.MaxClients, cfg.silence = timeout, 3, patience })
+	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout, cfg.MaxClients = timeout, 3 })
 	taken := map[*upstream]*node{}
 	for _, p := range r.proxy.nodes.view().led {
 		for range r.proxy.cfg.MaxClients {

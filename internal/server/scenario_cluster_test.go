@@ -33,6 +33,7 @@ type scenario struct {
 	nodes  []*simNode
 	log    testenv.Output
 
+	skipped atomic.Int64   // nanoseconds by which all clocks have jumped ahead
 	running sync.WaitGroup // the servers, including killed ones that are still closing
 }
 
@@ -207,6 +208,7 @@ func (n *simNode) launch() {
 	if err != nil {
 		n.sc.Fatal(err)
 	}
+	cc.Clock = skippingClock{cc.Clock, &n.sc.skipped}
 	if s.node, err = cluster.Open(cc, nil); err != nil {
 		n.sc.Fatal(err)
 	}

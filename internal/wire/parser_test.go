@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tidwall/redcon"
 	"pgregory.net/rapid"
@@ -226,30 +225,27 @@ func TestRedconReadsTheSame(t *testing.T) {
 // A request of 80,000 tiny arguments that arrives byte by byte is looked at
 // once per byte, not once per byte for each byte before it.
 func TestParsingIsLinearInTheInput(t *testing.T) {
+	const n = 80_000
 	b := Bounds{Args: 100000, ArgBytes: 1 << 10, RequestBytes: 1 << 20}
-	spend := func(n int) time.Duration {
-		input := append(redcon.AppendArray(nil, n), bytes.Repeat([]byte("$1\r\na\r\n"), n)...)
-		p := Parser{Bounds: b}
-		p.Begin()
-		for _, how := range []uint8{0, 6, 200} {
-			checkWork(t, b, input, how)
-		}
-		start := time.Now()
-		for i := range len(input) - 1 {
-			if _, _, err := p.Next(input[:i+1], nil); err != ErrIncomplete {
-				t.Fatal(err)
-			}
-		}
-		args, used, err := p.Next(input, nil)
-		if err != nil || used != len(input) || len(args) != n {
-			t.Fatalf("%d arguments, %d bytes, %v", len(args), used, err)
-		}
-		return time.Since(start)
+	input := append(redcon.AppendArray(nil, n), bytes.Repeat([]byte("$1\r\na\r\n"), n)...)
+	for _, how := range []uint8{0, 6, 200} {
+		checkWork(t, b, input, how)
 	}
-	spend(1000)
-	small, large := spend(10000), spend(80000)
-	if large > 40*small+50*time.Millisecond { // quadratic: 64 times and seconds
-		t.Errorf("10,000 arguments took %v, 80,000 %v", small, large)
+	p := Parser{Bounds: b}
+	p.Begin()
+	// A parser that went back to earlier arguments would find them overwritten.
+	const kept = 32
+	spoiled := bytes.Clone(input)
+	for end := 1; end < len(input); end++ {
+		if end > kept {
+			spoiled[end-kept] = 0
+		}
+		if _, _, err := p.Next(spoiled[:end], nil); err != ErrIncomplete {
+			t.Fatalf("after %d bytes: %v", end, err)
+		}
+	}
+	if args, used, err := p.Next(input, nil); err != nil || used != len(input) || len(args) != n {
+		t.Fatalf("%d arguments, %d bytes, %v", len(args), used, err)
 	}
 }
 
