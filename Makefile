@@ -8,23 +8,35 @@ IMAGE       ?= limitd
 PYTHON      ?= $(shell command -v python3-sdk || echo python3)
 NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
-NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+NFPM        ?= $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
 .PHONY: run build install dist dist-packages dist-lambda dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions sick mirror shards release-check nightly previous bench bench-failover bench-previous
+
+# The builds and the tests have the same settings, so that they share compiled packages. To save time, the
+# compiler writes no DWARF, collects garbage less often, and does not inline the thousands of methods of
+# go-redis. The memory limit keeps the build within 2 GB. The benchmarks' clients keep Go's defaults.
+COMPILING = build dist-packages dist-lambda dist-image references test test-full vet-darwin go-env
+$(COMPILING): export CGO_ENABLED := 0
+$(COMPILING): export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false \
+	'-gcflags=github.com/redis/go-redis/v9=-dwarf=false -l' '-toolexec=env GOGC=off GOMEMLIMIT=800MiB'
+RELEASE_BUILD = $(GO) build -ldflags=-s
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
 	./bin/limitd local --proxy
 
 build:
-	$(GO) build -o bin/limitd ./cmd/limitd
+	$(RELEASE_BUILD) -o bin/limitd ./cmd/limitd
 
-RELEASE_BUILD = GOGC=400 CGO_ENABLED=0 $(GO) build -trimpath -ldflags=-s
+# Those settings for a shell: eval "$(make -s go-env)"
+.PHONY: go-env
+go-env:
+	@echo "export CGO_ENABLED=$$CGO_ENABLED GOFLAGS=\"$$GOFLAGS\""
+
 # Not every shell expands the tilde in PREFIX=~/.local.
 BINDIR = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX)/bin)
 
-install:
-	$(RELEASE_BUILD) -o bin/limitd ./cmd/limitd
+install: build
 	mkdir -p "$(BINDIR)"
 	install -m 0755 bin/limitd "$(BINDIR)/limitd"
 
@@ -57,10 +69,25 @@ docs:
 references:
 	$(GO) test ./cmd/limitd -run '^TestReferences$$' -update
 
-# The tests that need only Go, with fixed seeds. Packages that have not changed are not run again.
+PACKAGES = $(patsubst limitd/%,./%,$(shell $(GO) list -e ./...))
+HARNESSES = $(filter-out ./e2e/smoke ./proc/timeslice, \
+	$(filter ./bench% ./e2e% ./jepsen% ./mutant ./proc% ./internal/testutil/%,$(PACKAGES)))
 # The longest start first, so that none of them runs alone at the end.
+PRODUCT = ./cluster ./resp ./internal/proxy $(filter-out $(HARNESSES),$(PACKAGES))
+GOTEST = RAPID_SEED=1 $(GO) run ./internal/testutil/gotest -vet=off -p 3 -parallel 6
+
+# The product's tests that need only Go, with few seeds and small sizes. Packages that have not changed are not run again.
 test:
-	@RAPID_SEED=1 $(GO) run ./internal/testutil/gotest -vet=off -p 3 -parallel 6 ./cluster ./resp ./limiter ./...
+	@$(GOTEST) -short $(PRODUCT)
+
+# The same with all fixed seeds and sizes, and the tests of the harnesses, the manual and the planted defects.
+.PHONY: test-full vet-darwin
+test-full:
+	@$(GOTEST) -tags slow $(PRODUCT)
+	@$(GOTEST) $(HARNESSES)
+
+vet-darwin:
+	@GOOS=darwin GOARCH=arm64 $(GO) vet $(PRODUCT)
 
 # Single suites of .ci/suites, and the two tiers that follow .ci/run.
 lint compat jepsen kubernetes completions sick mirror shards release-check nightly:

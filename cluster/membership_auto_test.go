@@ -121,7 +121,8 @@ func TestFollowerThatCannotDialTheLeaderIsNotReady(t *testing.T) {
 
 func TestAutomaticReplacementAsksNothingOfTheOperator(t *testing.T) {
 	t.Parallel()
-	for _, away := range []time.Duration{0, 130 * time.Millisecond, 1100 * time.Millisecond, 10100 * time.Millisecond} {
+	absences := []time.Duration{1100 * time.Millisecond, 0, 130 * time.Millisecond, 10100 * time.Millisecond}
+	for _, away := range testenv.Size(absences[:1], absences) {
 		virtual(t, func(t *testing.T) {
 			var log testenv.Output
 			c := startTestCluster(t, 3, autoJoins, func(cfg *Config) { cfg.Logger = logTo(&log) })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 )
 
 // sickCluster is three nodes with the default timing, whose disks and links can be made slow.
@@ -122,7 +123,10 @@ func TestLeaderStaysUnlessAMajorityIsMuchFaster(t *testing.T) {
 	t.Parallel()
 	const slow = 400 * time.Millisecond
 	for name, fault := range map[string]func(*sickCluster){
-		"all disks":         func(c *sickCluster) { c.setSyncs(2*slow, c.nodes...); c.load(time.Minute) },
+		"all disks": func(c *sickCluster) {
+			c.setSyncs(2*slow, c.nodes...)
+			c.load(testenv.Size(10*time.Second, time.Minute))
+		},
 		"two disks":         func(c *sickCluster) { c.setSyncs(slow, c.old, c.others(c.old)[0]) },
 		"four times slower": func(c *sickCluster) { c.setSyncs(slow/4, c.nodes...); c.setSyncs(slow, c.old) },
 		"below 100 ms":      func(c *sickCluster) { c.setSyncs(90*time.Millisecond, c.old) },
@@ -136,7 +140,7 @@ func TestLeaderStaysUnlessAMajorityIsMuchFaster(t *testing.T) {
 					time.Sleep(25 * time.Millisecond)
 				}
 			}))
-			time.Sleep(2 * time.Minute)
+			time.Sleep(testenv.Size(15*time.Second, 2*time.Minute))
 		},
 		"it recovers last": func(c *sickCluster) {
 			c.setSyncs(slow, c.nodes...)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"limitd/internal/testutil/testenv"
 )
 
 const oneDay = 24 * time.Hour
@@ -38,7 +40,7 @@ func (w *world) invoices(t *testing.T, since int64) (all []string, units int64) 
 // Late reports leave the counter and the totals that the same calls leave at a leader alone. If the
 // billing day changes or an adjustment opens a period while reports are unconfirmed, they still bill every unit once.
 func TestLateReportsBillAsTheLeaderWould(t *testing.T) {
-	for seed := range uint64(160) {
+	for seed := range testenv.Size[uint64](16, 160) {
 		synctest.Test(t, func(t *testing.T) {
 			doc := regionalPolicy(`limits = "fixed:1000000/month", anchor = "d", keep = "900d"`)
 			alone, regional, random := newWorld(t, 0, doc), newWorld(t, 1, doc), rand.New(rand.NewPCG(seed, 80))

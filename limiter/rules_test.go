@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/algo"
+	"limitd/internal/testutil/testenv"
 )
 
 // These tests state the documented rules in a user's terms and check them over random
@@ -205,7 +206,7 @@ func TestRulesOverRandomHistories(t *testing.T) {
 		t.Run(algorithm, func(t *testing.T) {
 			c := newFake()
 			l := c.limiter(t, func(cfg *Config) { cfg.IDTTL = time.Hour })
-			for seed := range uint64(24) {
+			for seed := range testenv.Size[uint64](4, 24) {
 				h := history{
 					t: t, rng: rand.New(rand.NewPCG(seed, uint64(len(algorithm)))), c: c, l: l, key: fmt.Appendf(nil, "seed %d", seed),
 					algorithm: algorithm, limits: [][]int64{{20}, {600}, {10, 30, 600}}[seed%3], exact: true,

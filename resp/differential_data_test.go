@@ -238,7 +238,7 @@ func TestScriptsAnswerAsRedisDoes(t *testing.T) {
 func TestGeneratedControlFlowAnswersAsOnRedis(t *testing.T) {
 	w := newTwins(t, redisServer(t))
 	for seed := *firstSeed; seed < *firstSeed+*dataSeeds; seed++ {
-		for i := range uint64(100) {
+		for i := range testenv.Size[uint64](20, 100) {
 			w.compare([][]string{{"EVAL", fmt.Sprintf("-- luagen.Script(%d)\n", 100*seed+i) + luagen.Script(100*seed+i), "0"}})
 		}
 	}

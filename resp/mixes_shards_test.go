@@ -12,6 +12,7 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/base/shards"
 	"limitd/internal/proxy/link"
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 )
@@ -105,7 +106,7 @@ func randomKeyedCommand(rnd *rand.Rand, tag string) []string {
 // Across a split, the owner of a key answers as an unsharded cluster does, and the other shard never does.
 func TestMixesAcrossASplit(t *testing.T) {
 	app := &User{Name: "app", May: MayLimit | MayData | MayScript, Keys: []string{"{*"}}
-	for seed := range uint64(8) {
+	for seed := range testenv.Size[uint64](4, 8) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		p, control := newShardPair(t, seed&1 != 0, seed&2 != 0), newScripted(t, false)
 		all := []*scripted{control, p.at[0], p.at[1]}

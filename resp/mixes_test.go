@@ -15,12 +15,13 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/auth"
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 )
 
 var (
-	mixSeeds  = flag.Uint64("mix-seeds", 24, "seeds of TestMixesOfFeatures")
+	mixSeeds  = flag.Uint64("mix-seeds", 24, "seeds of TestMixesOfFeatures, without -short")
 	firstSeed = flag.Uint64("seed", 0, "the first seed of TestMixesOfFeatures and of the comparisons with redis-server")
 )
 
@@ -35,7 +36,7 @@ var (
 // A new feature adds a step to mixSteps, and a situation to the list below.
 func TestMixesOfFeatures(t *testing.T) {
 	seen := map[string]int{}
-	for seed := *firstSeed; seed < *firstSeed+*mixSeeds; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+testenv.Size(4, *mixSeeds); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				time.Sleep(time.Until(testnode.Start))
@@ -49,6 +50,9 @@ func TestMixesOfFeatures(t *testing.T) {
 				seen["admitted regionally"] += int(m.clusters[1].Follower.Stats().Regional.Admitted)
 			})
 		})
+	}
+	if testing.Short() {
+		return // so few seeds do not meet every situation
 	}
 	for _, situation := range []string{
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // A session that remembers its latest call answers as one that parses each command.
@@ -20,8 +22,8 @@ func TestRepeatedCallsMeanTheSame(t *testing.T) {
 		{"HELLO", "3"}, {"HELLO", "2"}, {"CLIENT", "TRACKING", "ON"}, {"CLIENT", "TRACKING", "OFF"}, {"SUBSCRIBE", "c"}, {"RESET"},
 	}
 	keys := []string{"k", "k", "key:000000000001", "", "$1", "\r\n$1\r\n1", strings.Repeat("k", 10), strings.Repeat("k", 99), strings.Repeat("k", 100), strings.Repeat("k", 200)}
-	repeated := 0
-	for seed := range uint64(3000) {
+	repeated, seeds := 0, testenv.Size(150, 3000)
+	for seed := range uint64(seeds) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		quick, slow := newSession(t, Config{MaxKey: 150}), newSession(t, Config{MaxKey: 150})
 		var sent []string
@@ -67,7 +69,7 @@ func TestRepeatedCallsMeanTheSame(t *testing.T) {
 			repeated++
 		}
 	}
-	if repeated < 1000 {
+	if repeated < seeds/3 {
 		t.Errorf("only %d of the sessions remembered a call", repeated)
 	}
 }

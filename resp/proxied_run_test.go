@@ -95,7 +95,7 @@ func TestMembersOfAGroupGetTheRepliesThatTheyGetAlone(t *testing.T) {
 		"a blocking call":  {groupMember(9, "WATCH e"), link.Answered, "+OK"},
 	} {
 		for _, durability := range []string{"sync", "async"} {
-			for _, place := range []int{0, 2, len(others)} {
+			for _, place := range testenv.Size([]int{2}, []int{0, 2, len(others)}) {
 				t.Run(fmt.Sprint(name, ", ", durability, ", at ", place), func(t *testing.T) {
 					parts := slices.Insert(slices.Clone(others), place, odd.part)
 					got := newGroupRig(t, durability).run(parts...)

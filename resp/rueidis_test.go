@@ -1,3 +1,7 @@
+//go:build slow
+
+// rueidis takes longer to compile than the other tests of this package take to run.
+
 package resp
 
 import (
@@ -18,7 +22,7 @@ func TestRueidis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 
 	throttle := func() int64 {

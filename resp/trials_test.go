@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // Two callers make the same enforced calls. One of them also meets trials of the budget with other billing
 // days, and has adjustments. Both must get the same answers, and every unit must be in one total.
 func TestTrialsChangeNoAdmission(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range testenv.Size[uint64](8, 40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runTwins(t, rand.New(rand.NewPCG(seed, 0))) })
 	}
 }

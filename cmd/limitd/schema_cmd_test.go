@@ -128,7 +128,7 @@ func changes(tree any, try func(mustFail bool)) {
 func TestSchemasRefuseOnlyWhatTheParsersRefuse(t *testing.T) {
 	examples, _ := filepath.Glob("../../examples/policies/*.toml")
 	checks := map[string]func(string) error{"policy": schemaCheck(t, "policy"), "config": schemaCheck(t, "config")}
-	for _, file := range append(examples, "../../examples/billing.toml", "../../cluster.example.toml") {
+	for _, file := range append(testenv.Size(examples[:2], examples), "../../examples/billing.toml", "../../cluster.example.toml") {
 		check, parse := checks["policy"], func(text []byte) error { _, err := policy.Parse(text); return err }
 		if strings.Contains(file, "cluster") {
 			check, parse = checks["config"], func(text []byte) error { _, err := config.Parse(file, text); return err }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/testutil/testenv"
 	"limitd/jepsen/workload"
 )
 
@@ -76,7 +77,7 @@ func (n *simNode) charged() int64 {
 }
 
 func TestScenarioStopOfAllNodesKeepsRegionalAdmissions(t *testing.T) {
-	for _, tc := range []struct {
+	cases := []struct {
 		voters int
 		order  string // l: the leader, f: a follower, r: the non-voter
 		pause  time.Duration
@@ -89,7 +90,8 @@ func TestScenarioStopOfAllNodesKeepsRegionalAdmissions(t *testing.T) {
 		{5, "lffffr", 0},
 		{1, "lr", 0},
 		{1, "lr", 5 * time.Second},
-	} {
+	}
+	for _, tc := range testenv.Size(cases[:2], cases) {
 		t.Run(fmt.Sprint(tc.order, "/", tc.pause), func(t *testing.T) {
 			simulateRegion(t, tc.voters, regionalPolicy, func(sc *scenario, voters []*simNode, remote *simNode) {
 				c := remote.startChecks()

@@ -18,7 +18,7 @@ var heldVersions = map[int]Versions{
 // CheckFeatureLevel returns an error unless a node can be held at level.
 func CheckFeatureLevel(level int) error {
 	if _, ok := heldVersions[level]; !ok {
-		return fmt.Errorf("--feature-level %d: expected %d (the level of 0.5.0), %d (0.6.0) or %d (0.7.0 and this release); the way back to an earlier release is a backup",
+		return fmt.Errorf("--feature-level %d: expected %d (the level of 0.5.0), %d (0.6.0) or %d (0.7.0 and later); the way back to an earlier release is a backup",
 			level, fsm.VersionBill, fsm.VersionBatches, fsm.VersionFunctions)
 	}
 	return nil

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // openTestLog opens a log store in dir, and fails the test if it cannot.
@@ -88,7 +90,7 @@ func TestEntryComesBackAsItWas(t *testing.T) {
 // check at the start count on it.
 func TestTruncationInStepsLeavesNoHole(t *testing.T) {
 	t.Parallel()
-	for _, tc := range []struct {
+	cases := []struct {
 		name       string
 		lo, hi     uint64
 		want       [2]uint64
@@ -100,7 +102,8 @@ func TestTruncationInStepsLeavesNoHole(t *testing.T) {
 		{"beyond both ends", 0, 9999, [2]uint64{0, 0}, [2]uint64{1, 3976}},
 		{"one", 5000, 5000, [2]uint64{1, 4999}, [2]uint64{1, 4999}},
 		{"nothing", 6000, 7000, [2]uint64{1, 5000}, [2]uint64{1, 5000}},
-	} {
+	}
+	for _, tc := range testenv.Size(cases[:2], cases) {
 		t.Run(tc.name, func(t *testing.T) {
 			for _, interrupted := range []bool{true, false} {
 				s := openTestLog(t, t.TempDir(), func(error) {})

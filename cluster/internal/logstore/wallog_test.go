@@ -253,7 +253,7 @@ func TestDamagedWalIsNamedOrHarmless(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		used, step, named := len(bytes.TrimRight(whole, "\x00")), 1, 0
+		used, step, named := len(bytes.TrimRight(whole, "\x00")), testenv.Size(11, 1), 0
 		if strings.HasSuffix(path, walMetaName) {
 			step = 97
 		}

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // countingBudget has a limit that puts the clock out of reach.
@@ -71,7 +73,7 @@ func shifted(model map[int]value, from, by int) map[int]value {
 
 func TestTableBehavesLikeAnOrderedMap(t *testing.T) {
 	vm := New()
-	for seed := range uint64(40) {
+	for seed := range testenv.Size[uint64](10, 40) {
 		vm.begin(countingBudget)
 		random, span := rand.New(rand.NewPCG(seed, 0)), []int{4, 20, 200, 9000, MaxArray - 1000}[seed%5]
 		tab, model := new(table), map[int]value{}

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"limitd/internal/request"
+	"limitd/internal/testutil/testenv"
 	"limitd/limiter/internal/call"
 )
 
 // Each flood must end in OOM at its share of the limit, and leave the reserves usable.
 func TestNoFloodExceedsItsShareOfMemory(t *testing.T) {
-	const limit = 4 << 20
+	limit := testenv.Size[int64](1<<20, 4<<20)
 	counter, log := parsed(t, "fixed:1000000000/1d"), parsed(t, "log:100000/1d")
 	parts := func(n int) (all []call.Part) {
 		for i := range n {

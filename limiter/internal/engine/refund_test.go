@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"limitd/internal/request"
+	"limitd/internal/testutil/testenv"
 	"limitd/limiter/internal/admin"
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/check"
@@ -20,7 +21,7 @@ func TestARefundIsAsIfTheCallHadNotBeenMade(t *testing.T) {
 	const document = `refunds = true
 rule = [{ name = "q", by = "user", tier_by = "plan", charge = "force", keep = "9d", tiers = { pro = ["fixed:40/month"], daily = ["fixed:5/day"], none = ["fixed:0/month"], default = ["fixed:10/month"] } }]`
 	plans := []string{"", "pro", "none", "daily"}
-	for seed := range uint64(300) {
+	for seed := range testenv.Size[uint64](32, 300) {
 		rnd, mixed, daily := rand.New(rand.NewPCG(seed, 37)), seed%2 == 0, seed%4 == 0
 		run := newLedgerRun(t, 0, document)
 		var history []func(ledgerRun)
