@@ -113,7 +113,7 @@ func wantSince(t *testing.T, rel release, old, now framework.Client) {
 		match := regexp.MustCompile(`[ \[]` + regexp.QuoteMeta(name) + ` \[summary .*? since (\d+\.\d+\.\d+) `).FindStringSubmatch(docs)
 		if match == nil {
 			t.Errorf("COMMAND DOCS has no version for %s", name)
-		} else if since, has := match[1], slices.Contains(released, name); has != (slices.Compare(versionNumbers(since), versionNumbers(rel.version)) <= 0) {
+		} else if since, has := match[1], slices.Contains(released, name); has != rel.isAtLeast(since) {
 			t.Errorf("%s is documented since %s; release %s has it: %v", name, since, rel.version, has)
 		}
 	}

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -26,17 +27,23 @@ type proxy struct {
 // startProxy starts a proxy, and waits until it has found the cluster.
 func startProxy(t *testing.T, bin string, c *framework.Cluster, flags ...string) proxy {
 	t.Helper()
+	p := launchProxy(t, bin, c, flags...)
+	framework.AwaitHTTP(t, p.metrics, 200, "limitd_proxy_can_resend 1")
+	return p
+}
+
+// launchProxy starts a proxy, and does not wait for it.
+func launchProxy(t *testing.T, bin string, c *framework.Cluster, flags ...string) proxy {
+	t.Helper()
 	const maxShards = 3
 	port, http := framework.ReserveLocal(t, maxShards), framework.ReserveAddr(t, 1)
 	args := []string{"proxy", "--addr", fixture.Addresses(c.Nodes...), "--listen", framework.Addr(port), "--http-listen", http, "--timeout", "30s"}
-	p := proxy{
+	return proxy{
 		Process: framework.LaunchProgram(t, bin, nil, c.Dir, "proxy of "+filepath.Base(bin), append(args, flags...)...),
 		port:    port,
 		metrics: "http://" + http + "/metrics",
 		client:  framework.Dial(t, framework.Addr(port)),
 	}
-	framework.AwaitHTTP(t, p.metrics, 200, "limitd_proxy_can_resend 1")
-	return p
 }
 
 // The proxy relays to nodes without slots, and numbers the batches of new connections once they are upgraded.
@@ -136,5 +143,77 @@ func checkLinks(t *testing.T, proxyBin string, c *framework.Cluster) {
 			t.Fatalf("the subscriber got %v, %v; want %s", got, err, want)
 		}
 		framework.WantReply(t, p.client, "", "PUBLISH", "news", "hello")
+	}
+}
+
+// A proxy of one build uses what version 3 of the protocol added, with two shards of the other.
+func TestReleaseProxiesUseVersion3(t *testing.T) {
+	forEachReleaseFrom(t, bucketVersion, func(t *testing.T, rel release) {
+		t.Run("old proxy", func(t *testing.T) { checkVersion3(t, rel.bin, framework.Binary, framework.StartPatientCluster(t, 3)) })
+		t.Run("old nodes", func(t *testing.T) { checkVersion3(t, framework.Binary, rel.bin, rel.start(t, 3, "")) })
+	})
+}
+
+func checkVersion3(t *testing.T, proxyBin, nodeBin string, first *framework.Cluster) {
+	const timeout = 4 * time.Second
+	flags := []string{"--sharded", "--timeout", timeout.String()}
+	leader := first.Leader()
+	framework.MustRun(t, ".", nodeBin, "shard", "enable", "--addr", fixture.Addresses(first.Nodes...))
+	second := split(t, nodeBin, first)
+	key := quarterTags[0] // of shard 0
+	p := startProxy(t, proxyBin, first, flags...)
+
+	// Traits: 1 is --sharded, 2 a decided batch, and 4 a client that has asked for the slots.
+	id := awaitTraits(leader, 1)
+	framework.WantReply(t, p.client, "1", "INCR", key)
+	awaitTraits(leader, 1+2)
+	framework.WantReply(t, p.client, "", "CLUSTER", "SLOTS")
+	if other := awaitTraits(second.Nodes[0], 1+2+4); other != id {
+		t.Errorf("the proxy has the ID %s at shard 0, and %s at shard 1", id, other)
+	}
+
+	// Stand in: shard 1 has no node, so only shard 0 can answer on its port.
+	second.Nodes[0].Kill()
+	p.AwaitLog("no node that is up knows a leader") // an earlier call could be in doubt, and would get no stand-in
+	wantError(framework.Dial(t, framework.Addr(p.port+1)), "MOVED 3300 "+framework.Addr(p.port), "INCR", key)
+
+	// Say busy: no shard can stand in now, so the survivor answers. Without the flag, its error would
+	// have another prefix or a longer text.
+	for _, nd := range first.Others(leader) {
+		nd.Kill()
+	}
+	framework.Eventually(t, time.Minute, "the leader steps down", func() bool { return leader.Client.InfoFields()["raft_role"] != "leader" })
+	wantError(p.client, "BUSY no leader is known", "INCR", key)
+
+	// Outage: the survivor tells a new proxy that the timeout has passed already.
+	late := launchProxy(t, proxyBin, first, flags...)
+	late.AwaitLog("proxying")
+	began := time.Now()
+	wantError(late.client, "BUSY no leader is known", "INCR", key)
+	framework.CheckLatency(t, "a new proxy's first call in an outage", timeout*2/3, time.Since(began), began)
+}
+
+// awaitTraits waits until a node lists one proxy with exactly those traits, and returns its ID.
+func awaitTraits(nd *framework.Node, traits int) string {
+	nd.T.Helper()
+	var listed []struct {
+		ID     string
+		Traits int
+	}
+	found := framework.Poll(time.Minute, func() bool {
+		err := json.Unmarshal([]byte(textReply(nd.Client, "RL.SHARD PROXIES")), &listed)
+		return err == nil && len(listed) == 1 && listed[0].Traits == traits
+	})
+	if !found {
+		nd.T.Fatalf("%s lists the proxies %+v, want one with the traits %d", nd.ID, listed, traits)
+	}
+	return listed[0].ID
+}
+
+// wantError sends a command once. Its error must start with want.
+func wantError(c framework.Client, want string, args ...any) {
+	c.T.Helper()
+	if reply, err := c.Do(c.T.Context(), args...).Result(); err == nil || !strings.HasPrefix(err.Error(), want) {
+		c.T.Fatalf("%v: got %v, %v; want the error %s", args, reply, err, want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -47,6 +48,10 @@ func (r release) reportedVersion() string {
 // hasFeatures reports whether the release has policies, holds, data commands and HTTP.
 func (r release) hasFeatures() bool { return r.entry >= 3 }
 
+func (r release) isAtLeast(version string) bool {
+	return slices.Compare(versionNumbers(r.version), versionNumbers(version)) >= 0
+}
+
 func (r release) build() error { return framework.BuildCommit(r.commit, r.src, r.bin) }
 
 var releaseBuilds sync.Map // by commit: a function that builds it once
@@ -58,6 +63,13 @@ func forEachRelease(t *testing.T, test func(*testing.T, release)) { forEachRelea
 func forEachReleaseSince(t *testing.T, entry int64, test func(*testing.T, release)) {
 	t.Parallel()
 	runReleases(t, entry, test)
+}
+
+// forEachReleaseFrom leaves out the releases before a version. It is for formats that came without a
+// new entry version.
+func forEachReleaseFrom(t *testing.T, version string, test func(*testing.T, release)) {
+	t.Parallel()
+	runReleasesIf(t, func(rel release) bool { return rel.isAtLeast(version) }, test)
 }
 
 // runReleases is forEachReleaseSince for a test that is parallel already, and has prepared what its subtests share.
@@ -97,6 +109,24 @@ func (r release) start(t *testing.T, nodes int, settings string) *framework.Clus
 func (r release) awaitLevel(c *framework.Cluster) {
 	c.T.Helper()
 	framework.Eventually(c.T, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == r.entry })
+}
+
+// newDiscovering prepares one node with --discover, which starts no cluster by itself.
+func newDiscovering(t *testing.T) *framework.Cluster {
+	c := framework.NewCluster(t, 1, "")
+	nd := c.Nodes[0]
+	nd.Args = []string{"serve", "--node", nd.ID, "--data-dir", nd.DataDir, "--listen", nd.Addr, "--peer-listen", nd.PeerAddr, "--discover", nd.PeerAddr, "--voters", "1"}
+	nd.Args = append(nd.Args, "--config", framework.TempFile(t, "limitd.toml", framework.PatientLimits))
+	return c
+}
+
+// startEmpty starts one node of a build, and waits until it asks for a cluster.
+func startEmpty(t *testing.T, bin string) *framework.Cluster {
+	t.Helper()
+	c := newDiscovering(t)
+	c.StartBuild(bin, c.Nodes[0])
+	c.Nodes[0].AwaitLog("limitd cluster init")
+	return c
 }
 
 // startRestored has this build restore a backup into a cluster of one node, and waits until that leads.
@@ -189,3 +219,7 @@ const slotsEntry = 7
 // functionsEntry is the entry version that brought functions, retention records, shards and the
 // mirror. Its release also brought version 2 of the proxy's protocol.
 const functionsEntry = 8
+
+// bucketVersion is the release that brought the backup bucket, the records of purges, and version 3
+// of the proxy's protocol.
+const bucketVersion = "0.8.0"

@@ -10,6 +10,8 @@ import (
 	"limitd/e2e/framework"
 )
 
+const purgedRefusal = "ERR the total of that day may have been purged"
+
 // setKeeps applies a policy for each name, with that keep.
 func setKeeps(c framework.Client, keeps map[string]string) {
 	c.T.Helper()
@@ -59,8 +61,61 @@ func TestReleaseRetentionIsRemembered(t *testing.T) {
 		c.AwaitReady(nd)
 		check(nd.Client, "returned")
 		const adjustPurged = "RL.ADJUST unchanged quota customer=upgraded UNITS 50 PERIOD 2031-03-20 ID purged"
-		startRestored(t, nd.Client.Backup()).Client.Expect("ERR the total of that day may have been purged", adjustPurged)
+		if rel.isAtLeast(bucketVersion) {
+			nd.Client.Expect(purgedRefusal, adjustPurged)
+		}
+		startRestored(t, nd.Client.Backup()).Client.Expect(purgedRefusal, adjustPurged)
 
 		check(startRestored(t, backup).Client, "restored")
+	})
+}
+
+// In June, the release purges the totals of March for one caller and for a whole policy, and takes a
+// rule out of its budget. This build reads the records of all three from the log and from a backup.
+func TestReleasePurgesAreRemembered(t *testing.T) {
+	const policies = `
+policy.caller.rule = [{name = 'quota', by = 'customer', limits = 'fixed:1000/month', keep = '400d'}]
+policy.all.rule = [{name = 'quota', by = 'customer', limits = 'fixed:1000/month', keep = '400d'}]
+policy.left.rule = [{name = 'quota', by = 'customer', limits = 'fixed:1000/month', keep = '400d'%s}]`
+
+	forEachReleaseFrom(t, bucketVersion, func(t *testing.T, rel release) {
+		c := rel.start(t, 1, "")
+		nd := c.Nodes[0]
+		rel.awaitLevel(c)
+		moveCalendarTo(nd.Client, time.March)
+		nd.Client.Expect("1", "RL.POLICY SET", fmt.Sprintf(policies, ", budget = 'pool'"))
+		for _, policy := range []string{"caller", "all", "left"} {
+			nd.Client.Expect("[1 ", "RL.CHECK "+policy+" customer=ann ID "+policy)
+		}
+		moveCalendarTo(nd.Client, time.June)
+		nd.Client.Expect("* totals 1 ", "RL.PURGE caller customer=ann CONFIRM yes")
+		nd.Client.Expect("* totals 1 ", "RL.PURGE all CONFIRM yes")
+		nd.Client.Expect("2", "RL.POLICY SET", fmt.Sprintf(policies, ""))
+		moveCalendarTo(nd.Client, time.July)
+
+		// A backup also takes a snapshot, so the files from before it are put back.
+		nd.Kill()
+		onlyLog := framework.ReadDataFiles(t, nd.DataDir)
+		c.StartBuild(rel.bin, nd)
+		c.AwaitReady(nd)
+		backup := nd.Client.Backup()
+		nd.Kill()
+		onlyLog.Restore(t, nd.DataDir)
+		c.StartAll()
+
+		const adjusted = "[adjusted 1 * used 50 "
+		for _, reader := range []*framework.Node{nd, startRestored(t, backup)} {
+			for i, q := range []struct{ policy, customer, day, want string }{
+				{"caller", "ann", "2031-03-20", purgedRefusal + "* before 2031-04-01T00:00:00Z"},
+				{"caller", "ann", "2031-04-20", adjusted},
+				{"caller", "bob", "2031-03-20", adjusted},
+				{"all", "bob", "2031-03-20", purgedRefusal + "* before 2031-04-01T00:00:00Z"},
+				{"all", "bob", "2031-04-20", adjusted},
+				{"left", "ann", "2031-03-20", purgedRefusal + "* before 2031-06-20T"},
+				{"left", "ann", "2031-07-10", adjusted},
+			} {
+				reader.Client.Expect(q.want, fmt.Sprintf("RL.ADJUST %s quota customer=%s UNITS 50 PERIOD %s ID %d", q.policy, q.customer, q.day, i))
+			}
+		}
 	})
 }

@@ -21,12 +21,8 @@ var quarterTags = []string{"{b}", "{c}", "{d}", "{a}"}
 // split has a build move half of a shard to one new node of that build.
 func split(t *testing.T, bin string, source *framework.Cluster) *framework.Cluster {
 	t.Helper()
-	c := framework.NewCluster(t, 1, "")
-	nd := c.Nodes[0]
-	nd.Args = []string{"serve", "--node", nd.ID, "--data-dir", nd.DataDir, "--listen", nd.Addr, "--peer-listen", nd.PeerAddr, "--discover", nd.PeerAddr, "--voters", "1"}
-	c.StartBuild(bin, nd)
-	nd.AwaitLog("limitd cluster init")
-	framework.MustRun(t, ".", bin, "shard", "split", "--addr", fixture.Addresses(source.Nodes...), "--to", nd.Addr, "--allow-pause")
+	c := startEmpty(t, bin)
+	framework.MustRun(t, ".", bin, "shard", "split", "--addr", fixture.Addresses(source.Nodes...), "--to", c.Nodes[0].Addr, "--allow-pause")
 	return c
 }
 
