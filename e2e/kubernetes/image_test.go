@@ -27,8 +27,8 @@ const (
 	reportingTag    = "0.6.0"
 
 	// The release that the guide returns to. Its source is in state("last").
-	lastCommit = "8c85381"
-	lastTag    = "0.7.0"
+	lastCommit = "7a2178a"
+	lastTag    = "0.8.0"
 	lastLevel  = 8
 )
 
