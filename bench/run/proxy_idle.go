@@ -44,11 +44,12 @@ func idleRow(name, unit string, bound, stretch float64, of func(r *idleRun, side
 	}
 }
 
+// The targets are ratios to 0.8.0. They allow about the same costs as 0.15, 0.15, 0.2 and 0.4 of those of 0.7.0.
 var (
-	idleNodeCPU     = idleRow("CPU time of each node", "µs/s", 0.15, 0.05, func(r *idleRun, i int) float64 { return r.healthy[i].nodeCPU })
-	idleSurvivorCPU = idleRow("CPU time of the survivor, without a quorum", "µs/s", 0.15, 0.05, func(r *idleRun, i int) float64 { return r.outage[i].nodeCPU })
-	idleOwnCPU      = idleRow("its own CPU time", "µs/s", 0.2, 0.05, func(r *idleRun, i int) float64 { return r.healthy[i].ownCPU })
-	idleLinks       = idleRow("connections to each node", "connections", 0.4, 0.2, func(r *idleRun, i int) float64 { return r.healthy[i].connections })
+	idleNodeCPU     = idleRow("CPU time of each node", "µs/s", 3.7, 1.2, func(r *idleRun, i int) float64 { return r.healthy[i].nodeCPU })
+	idleSurvivorCPU = idleRow("CPU time of the survivor, without a quorum", "µs/s", 3.7, 1.2, func(r *idleRun, i int) float64 { return r.outage[i].nodeCPU })
+	idleOwnCPU      = idleRow("its own CPU time", "µs/s", 4.2, 1, func(r *idleRun, i int) float64 { return r.healthy[i].ownCPU })
+	idleLinks       = idleRow("connections to each node", "connections", 1, 0.5, func(r *idleRun, i int) float64 { return r.healthy[i].connections })
 )
 
 // runIdleProxies watches three clusters at the same time. The last has no proxies, and is subtracted from the others.
