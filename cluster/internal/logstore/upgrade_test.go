@@ -119,7 +119,7 @@ func TestUpgradeOnAFullDiskKeepsTheOldFile(t *testing.T) {
 	must(t, unix.Statfs(dir, &st))
 	filler := filepath.Join(dir, "filler")
 	for free := uint64(0); ; free++ { // in blocks, so that each write fails in turn
-		must(t, os.WriteFile(filler, make([]byte, int64(st.Bavail-free)*st.Bsize), 0o600))
+		must(t, os.WriteFile(filler, make([]byte, int64(st.Bavail-free)*int64(st.Bsize)), 0o600))
 		err := start(dir)
 		must(t, os.Remove(filler))
 		if err == nil && free > 0 {
