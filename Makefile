@@ -13,13 +13,16 @@ NFPM        ?= $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 .PHONY: run build install dist dist-packages dist-lambda dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions sick mirror shards release-check nightly previous bench bench-failover bench-previous
 
 # The builds and the tests have the same settings, so that they share compiled packages. To save time, the
-# compiler writes no DWARF, collects garbage less often, and does not inline the thousands of methods of
-# go-redis. The memory limit keeps the build within 2 GB. The benchmarks' clients keep Go's defaults.
+# compiler writes no DWARF, and collects garbage only at a limit that keeps the build within 2 GB. It does
+# not inline in large libraries that no call passes through. The benchmarks do not use these settings.
+NOT_INLINED = github.com/redis github.com/aws github.com/prometheus
 COMPILING = build dist-packages dist-lambda dist-image references test test-full vet-darwin go-env
-$(COMPILING): export CGO_ENABLED := 0
+CGO_ENABLED ?= 0
+$(COMPILING): export CGO_ENABLED := $(CGO_ENABLED)
 $(COMPILING): export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false \
-	'-gcflags=github.com/redis/go-redis/v9=-dwarf=false -l' '-toolexec=env GOGC=off GOMEMLIMIT=800MiB'
-RELEASE_BUILD = $(GO) build -ldflags=-s
+	$(foreach path,$(NOT_INLINED),'-gcflags=$(path)/...=-dwarf=false -l') '-toolexec=env GOGC=off GOMEMLIMIT=900MiB'
+# The image has no C library.
+RELEASE_BUILD = CGO_ENABLED=0 $(GO) build -ldflags=-s
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -83,8 +86,7 @@ test:
 # The same with all fixed seeds and sizes, and the tests of the harnesses, the manual and the planted defects.
 .PHONY: test-full vet-darwin
 test-full:
-	@$(GOTEST) -tags slow $(PRODUCT)
-	@$(GOTEST) $(HARNESSES)
+	@$(GOTEST) -tags slow $(PRODUCT); product=$$?; $(GOTEST) $(HARNESSES) && exit $$product
 
 vet-darwin:
 	@GOOS=darwin GOARCH=arm64 $(GO) vet $(PRODUCT)

@@ -90,7 +90,7 @@ func TestDrainAnswersWhatIsOnItsWay(t *testing.T) {
 				t.Errorf("connection %d after its answer: %d bytes, %v; want its end", i, n, err)
 			}
 		})
-		c.Close() // or the server may wait for that until the end of the last call
+		c.Close() // Drain's read deadline can replace the shorter one of linger
 	}
 	select {
 	case <-drained:

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"strings"
 	"sync"
@@ -38,6 +39,9 @@ func idleRow(name, unit string, bound, stretch float64, of func(r *idleRun, side
 		}
 		if e.idleErr != nil {
 			return nil, e.idleErr
+		}
+		if previous := of(e.idle, 1); previous <= 0 {
+			return nil, fmt.Errorf("%s: the previous release measured %.0f %s, which is noise; repeat it on an idle machine", name, previous, unit)
 		}
 		res.add(of(e.idle, 0), of(e.idle, 1))
 		return res, nil

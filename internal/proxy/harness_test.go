@@ -118,6 +118,7 @@ func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 
 // newSilenceRig is newRig with the real silence timeout, for a test in which packets are dropped.
 // Other tests do without it, because on a busy machine the proxy would give up a healthy node.
+// The timeout is also how long a node that is stopping may take to answer.
 func newSilenceRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 	return newRig(t, func(cfg *Config, node *resp.Config) {
 		cfg.silence = defaultSilence

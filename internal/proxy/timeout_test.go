@@ -22,11 +22,16 @@ func TestSlowLeaderAnswersWithinTheProxysTimeout(t *testing.T) {
 	c.expect(":1")
 	r.Disk.Lock()
 	defer r.Disk.Unlock()
+	margin := r.proxy.cfg.Timeout / 16 // see link.Request.Timeout
 	ask := func(command, want string) {
 		c, began := r.dial(r.addr), time.Now()
 		c.send(command)
-		if got := c.reply(); !strings.Contains(got, want) {
-			timing.Machine().CheckFailures(t, "got "+got+", want "+want, timing.Since(began))
+		switch got := c.reply(); {
+		case strings.Contains(got, want):
+		case timing.Machine().Longest(timing.Since(began)) >= margin:
+			testenv.Inconclusive(t, "got %s, want %s; the machine stalled", got, want)
+		default:
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 	ask("RL.CHECK p user=a", "degraded")

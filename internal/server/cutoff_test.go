@@ -42,7 +42,7 @@ func TestAFollowerCutOffForAnHourDeniesNothingFromOldState(t *testing.T) {
 		if reset := leader.must("DEL", "k"); fmt.Sprint(reset) != "1" {
 			sc.Fatalf("DEL answered %v", reset)
 		}
-		for _, cost := range []string{"2", "0"} { // neither can charge, if it arrives late
+		for _, cost := range []string{"2", "0", "1"} { // 1 is last, so that it is not forwarded and charged later
 			if reply, err := throttle(cost); err == nil {
 				sc.Fatalf("a cost of %s was answered from old state: %v", cost, reply)
 			}

@@ -56,6 +56,22 @@ func TestAWeightOf8000FitsInAScript(t *testing.T) {
 	})
 }
 
+func TestATransactionHasFourTimesTheBudgetOfAScript(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const tenthOfTheBudget = "for i = 1, 100000 do end"
+		for scripts, want := range map[int]call.Status{40: call.OK, 45: call.TooLarge} {
+			c := call.Call{Op: call.Exec, Body: &call.Body{}}
+			for range scripts {
+				c.Body.Calls = append(c.Body.Calls, commandCall("eval", tenthOfTheBudget, 0))
+			}
+			offline(0).Do(testStart, &c)
+			if c.Status != want {
+				t.Errorf("%d scripts: %v, want %v", scripts, c.Status, want)
+			}
+		}
+	})
+}
+
 func TestAScriptSeesAndUndoesItsLoops(t *testing.T) {
 	const loop = "for i = 1, 500 do redis.call('sadd', 'k', 'member'..i) end "
 	o := offline(0)
