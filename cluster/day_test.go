@@ -48,6 +48,7 @@ func (tn *testNode) logSize(t *testing.T) (size int64) {
 // reached its length: keys come and expire, snapshots are taken, the log is compacted.
 func TestADayLeavesANodeAsItWas(t *testing.T) { // alone: it looks at the heap
 	virtual(t, func(t *testing.T) {
+		testenv.Large(t)
 		c := startTestCluster(t, 1, func(cfg *Config) { cfg.TrailingBytes = 1 })
 		n := c.leader()
 		const step, keys, entries = 10 * time.Minute, 100, 45 // 1024 entries stay, which takes 4 hours

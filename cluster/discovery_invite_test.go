@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/internal/testutil/testenv"
 )
 
 // startUnlisted starts a cluster, and returns the setting for a name that leads only to later nodes.
@@ -31,6 +32,7 @@ func startUnlisted(t *testing.T) (fleet, func(*Config)) {
 }
 
 func TestLeaderInvites(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
 	runVirtual(t, "when all voters stop", func(t *testing.T) {
 		f, name := startUnlisted(t)

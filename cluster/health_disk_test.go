@@ -74,6 +74,7 @@ lines:
 // A follower that is far behind needs room for a second snapshot file. Until there
 // is, it lives with what it has, and leaves nothing behind of its attempts.
 func TestInstallOnAFullDiskSucceedsWhenThereIsRoom(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, func(cfg *Config) { cfg.TrailingBytes = 1 })

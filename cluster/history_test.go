@@ -249,6 +249,7 @@ func TestDeadMachineDoesNotDelayARestartBesideALeader(t *testing.T) {
 }
 
 func TestMistakenForkDoesNotTurnACrashIntoAnOutage(t *testing.T) {
+	testenv.Large(t)
 	forEachFork(t, 3, func(t *testing.T, c *testCluster, fork func(*testNode)) {
 		mistake := c.others(c.leader())[0]
 		mistake.Close()
@@ -285,6 +286,7 @@ func TestForkUnderAnotherNameAtAMembersAddressSupersedesNothing(t *testing.T) {
 }
 
 func TestNodeThatKnowsNoneOfTheMembersIsNoRival(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c := startTestCluster(t, 3, autoJoins)
@@ -331,6 +333,7 @@ func TestEveryMemberOfARestoredClusterSupersedes(t *testing.T) {
 }
 
 func TestMistakenForkStopsNobodyAndIsReportedByBothSides(t *testing.T) {
+	testenv.Large(t)
 	forEachFork(t, 5, func(t *testing.T, c *testCluster, fork func(*testNode)) {
 		mistake := c.others(c.leader())[0]
 		serving := c.others(mistake)
@@ -395,6 +398,7 @@ func TestFormerMembersThatCouldNotAskKeepServingAndReport(t *testing.T) {
 }
 
 func TestCopyElsewhereSupersedesNothing(t *testing.T) {
+	testenv.Large(t)
 	forEachFork(t, 3, func(t *testing.T, c *testCluster, fork func(*testNode)) {
 		c.stop()
 		elsewhere := newTestCluster(t, 1) // its node has the name n1 too

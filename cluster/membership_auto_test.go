@@ -120,9 +120,9 @@ func TestFollowerThatCannotDialTheLeaderIsNotReady(t *testing.T) {
 }
 
 func TestAutomaticReplacementAsksNothingOfTheOperator(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
-	absences := []time.Duration{1100 * time.Millisecond, 0, 130 * time.Millisecond, 10100 * time.Millisecond}
-	for _, away := range testenv.Size(absences[:1], absences) {
+	for _, away := range []time.Duration{0, 130 * time.Millisecond, 1100 * time.Millisecond, 10100 * time.Millisecond} {
 		virtual(t, func(t *testing.T) {
 			var log testenv.Output
 			c := startTestCluster(t, 3, autoJoins, func(cfg *Config) { cfg.Logger = logTo(&log) })

@@ -95,6 +95,7 @@ func (c *sickCluster) replaced() bool {
 }
 
 func TestLeaderWithASlowDiskHandsOverAndIsNotChosenAgain(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
 	for _, sync := range []time.Duration{150 * time.Millisecond, 800 * time.Millisecond} {
 		runVirtual(t, sync.String(), func(t *testing.T) {

@@ -200,6 +200,7 @@ func TestFollowerFarBehindCatchesUpUnderLoad(t *testing.T) {
 // A busy leader takes snapshot after snapshot while it sends one. Were the log behind
 // that one compacted, the follower would need the next one, and the next.
 func TestFollowerCatchesUpThoughTheLeaderCompactsMeanwhile(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c := installCluster(t)
@@ -235,6 +236,7 @@ func (tn *testNode) keeps(f *testNode) uint64 {
 }
 
 func TestFollowerThatIsStoppedInTheMiddleOfAnInstall(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
 	for name, stop := range map[string]func(*testNode){
 		"killed":  func(f *testNode) { f.kill() },
@@ -271,6 +273,7 @@ func TestFollowerThatIsStoppedInTheMiddleOfAnInstall(t *testing.T) {
 }
 
 func TestLeaderChangesInTheMiddleOfAnInstall(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
 	for name, depose := range map[string]func(c *testCluster, old, next *testNode){
 		"handed over": func(c *testCluster, old, next *testNode) {

@@ -50,7 +50,8 @@ func anySize(r *rand.Rand, expiry int64) []byte {
 // A day of keys that come and expire leaves a node as it was after two hours: what
 // was removed is used again, in memory and in the file.
 func TestADayOfChurnLeavesMemoryAndFileFlat(t *testing.T) {
-	cases := []churn{
+	testenv.Large(t)
+	for _, c := range []churn{
 		{name: "keys at random", births: 200, key: anyKey, state: tat},
 		{name: "keys in order", births: 200, key: func(_ *rand.Rand, n int) []byte { return key(n) }, state: tat},
 		{name: "keys and states of all sizes", births: 80, state: anySize, key: func(r *rand.Rand, n int) []byte {
@@ -65,8 +66,7 @@ func TestADayOfChurnLeavesMemoryAndFileFlat(t *testing.T) {
 			}
 			return nil
 		}},
-	}
-	for _, c := range testenv.Size(cases[:1], cases) {
+	} {
 		t.Run(c.name, func(t *testing.T) { c.run(t) })
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // A log of calls as an algorithm would keep it: entries of 16 bytes, the oldest in
@@ -30,6 +32,7 @@ func logEntries(from, n int) []byte {
 // A state of 1.6 MB goes through all that a state goes through: entries, readers,
 // a snapshot that is written while it changes, a restart.
 func TestLogOf100000Entries(t *testing.T) {
+	testenv.Large(t)
 	store := openStore(t, t.TempDir())
 	f := New(store)
 	want := logEntries(0, largeLog)

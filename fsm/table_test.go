@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"limitd/internal/testutil/loadgen"
+	"limitd/internal/testutil/testenv"
 )
 
 func key(i int) []byte { return fmt.Appendf(nil, "user:%019d", i) } // 24 bytes
@@ -99,6 +100,7 @@ func TestLargeStatesGrowShrinkAndGo(t *testing.T) {
 
 // Keys that come and expire for ever must not make the table grow: what a snapshot has taken is used again.
 func TestChurnKeepsMemoryFlat(t *testing.T) {
+	testenv.Large(t)
 	f := New(nil)
 	const alive = 10000
 	var after [12]int64
@@ -171,6 +173,7 @@ func takeAll(f *FSM) {
 }
 
 func TestMemoryComesBackAfterAPeak(t *testing.T) {
+	testenv.Large(t)
 	f := New(nil)
 	fill(t, f, 100000, 100)
 	fillOther := admit(1<<40, 1<<62)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"limitd/algo"
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 )
@@ -203,6 +204,7 @@ func TestLargeAnswersAreNotStored(t *testing.T) {
 }
 
 func TestSlotsAreBounded(t *testing.T) {
+	testenv.Large(t)
 	c := testnode.New(t, func(cfg *limiter.Config) { cfg.MaxIDs = 1 })
 	slot := func(i int) *limiter.Attempt {
 		a := again(1)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/internal/testutil/testenv"
 )
 
 // timedLimiter is for virtual time. An entry takes a millisecond to commit, and a call that
@@ -26,6 +27,7 @@ func timedLimiter(t *testing.T, maxQueue int, each time.Duration) *Limiter {
 }
 
 func TestALightCallerBesideAFlood(t *testing.T) {
+	testenv.Large(t)
 	for name, flood := range map[string]struct {
 		connections, pipeline int
 		each                  time.Duration

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"limitd/internal/testutil/testenv"
 )
 
 func TestConnectionCap(t *testing.T) {
@@ -65,6 +67,7 @@ func TestIdleTimeout(t *testing.T) {
 // An idle connection holds no buffers, so ten thousand of them are no burden.
 // What is counted is the server's side alone: the clients are bare sockets.
 func TestIdleConnectionsAreCheap(t *testing.T) {
+	testenv.Large(t)
 	const n = 2000 // both ends are in this process; the end-to-end tests hold 10,000
 	_, addr := listen(t, Config{}, newFakeLimiter())
 	_, p, _ := net.SplitHostPort(addr)

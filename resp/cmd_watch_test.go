@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 )
 
@@ -26,6 +27,7 @@ func (s *session) mustOK(t *testing.T, args ...string) {
 }
 
 func TestLargestWatchMovesWithItsSession(t *testing.T) {
+	testenv.Large(t)
 	keys := numbered(strings.Repeat("k", 290), maxWatched)
 	for changed, want := range map[string]string{"other": "*1\r\n:1\r\n", keys[maxWatched-1]: "*-1\r\n"} {
 		open := followerSessions(t, Config{})

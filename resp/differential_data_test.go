@@ -18,7 +18,7 @@ import (
 	"limitd/internal/testutil/testnode"
 )
 
-var dataSeeds = flag.Uint64("seeds", 4, "random sequences of each kind to compare with redis-server")
+var dataSeeds = flag.Uint64("seeds", testenv.Size[uint64](1, 4), "random sequences of each kind to compare with redis-server")
 
 // twins are a redis-server and a limitd follower that get the same commands.
 type twins struct {
@@ -238,7 +238,7 @@ func TestScriptsAnswerAsRedisDoes(t *testing.T) {
 func TestGeneratedControlFlowAnswersAsOnRedis(t *testing.T) {
 	w := newTwins(t, redisServer(t))
 	for seed := *firstSeed; seed < *firstSeed+*dataSeeds; seed++ {
-		for i := range testenv.Size[uint64](20, 100) {
+		for i := range uint64(100) {
 			w.compare([][]string{{"EVAL", fmt.Sprintf("-- luagen.Script(%d)\n", 100*seed+i) + luagen.Script(100*seed+i), "0"}})
 		}
 	}

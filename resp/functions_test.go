@@ -11,6 +11,7 @@ import (
 )
 
 func TestTheMostLibrariesCanBeFlushed(t *testing.T) {
+	testenv.Large(t)
 	cluster, s := testnode.New(t, nil), &session{}
 	s.use(NewServer(Config{Logger: quiet()}, cluster.Leader, newFakeAdmin()))
 	const systemSpace = 255
@@ -18,7 +19,7 @@ func TestTheMostLibrariesCanBeFlushed(t *testing.T) {
 	load := func(u *User, n int, want string) {
 		t.Helper()
 		s.become(u)
-		source := fmt.Sprintf("#!lua name=%0128d\nfor i = 100, %d do redis.register_function('%0125d' .. i, type) end", n, testenv.Size(104, 199), n)
+		source := fmt.Sprintf("#!lua name=%0128d\nfor i = 100, 199 do redis.register_function('%0125d' .. i, type) end", n, n)
 		if reply := s.do("FUNCTION", "LOAD", source); !strings.HasPrefix(reply, want) {
 			t.Fatalf("library %d of %s: %s", n, u.Name, reply)
 		}

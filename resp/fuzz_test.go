@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"limitd/internal/service"
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/wiretest"
 	"limitd/internal/wire"
 )
@@ -197,6 +198,7 @@ func FuzzCommands(f *testing.F) {
 
 // What is too large for a fuzz target to play with.
 func TestLargeKillers(t *testing.T) {
+	testenv.Large(t)
 	s := func() *session { return newSession(t, Config{}) }
 	for _, in := range []string{
 		strings.Repeat("a", 70000), strings.Repeat("\n", 100000), strings.Repeat("A\n", 5000), strings.Repeat("*1\r\n", 20000),

@@ -9,6 +9,7 @@ import (
 
 	"limitd/internal/base/buffers"
 	"limitd/internal/store/data"
+	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 )
@@ -23,6 +24,7 @@ func numbered(prefix string, n int) (names []string) {
 func with(words string, more ...string) []string { return append(strings.Fields(words), more...) }
 
 func TestACollectionIsFilledByOneCommand(t *testing.T) {
+	testenv.Large(t)
 	s := newScripted(t, true)
 	members := numbered("203.255.255.", data.MaxLength)
 	s.do("MULTI")
@@ -36,6 +38,7 @@ func TestACollectionIsFilledByOneCommand(t *testing.T) {
 }
 
 func TestManyKeysWithManyRecordsAreRefused(t *testing.T) {
+	testenv.Large(t)
 	s := newScripted(t, true)
 	s.run("1000x RL.TAKE k 5/{i}h -> 1 *")
 	for _, verb := range []string{"EXISTS", "MGET"} {

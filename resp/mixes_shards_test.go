@@ -221,6 +221,7 @@ as default`)
 }
 
 func TestLargeRecordsMoveIntoFullMemory(t *testing.T) {
+	testenv.Large(t)
 	p := newShardPair(t, false, false)
 	p.at[1].cluster = testnode.New(t, func(cfg *limiter.Config) { cfg.MaxMemory = 1 })
 	p.at[1].durable(false)

@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	mixSeeds  = flag.Uint64("mix-seeds", 24, "seeds of TestMixesOfFeatures, without -short")
+	mixSeeds  = flag.Uint64("mix-seeds", testenv.Size[uint64](4, 24), "seeds of TestMixesOfFeatures")
 	firstSeed = flag.Uint64("seed", 0, "the first seed of TestMixesOfFeatures and of the comparisons with redis-server")
 )
 
@@ -36,7 +36,7 @@ var (
 // A new feature adds a step to mixSteps, and a situation to the list below.
 func TestMixesOfFeatures(t *testing.T) {
 	seen := map[string]int{}
-	for seed := *firstSeed; seed < *firstSeed+testenv.Size(4, *mixSeeds); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+*mixSeeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				time.Sleep(time.Until(testnode.Start))
@@ -51,7 +51,7 @@ func TestMixesOfFeatures(t *testing.T) {
 			})
 		})
 	}
-	if testing.Short() {
+	if testenv.Quick() {
 		return // so few seeds do not meet every situation
 	}
 	for _, situation := range []string{

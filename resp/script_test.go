@@ -54,7 +54,7 @@ func TestScripts(t *testing.T) {
 					time.Sleep(time.Until(testnode.Start))
 					newScripted(t, false).run(lines)
 					newScripted(t, true).durable(true).run(lines)
-					if !testing.Short() {
+					if !testenv.Quick() {
 						newScripted(t, true).run(lines)
 						newScripted(t, false).durable(true).run(lines)
 					}

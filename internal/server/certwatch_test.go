@@ -214,6 +214,7 @@ func TestCertificateFromTheFutureIsLoadedOnceItIsValid(t *testing.T) {
 }
 
 func TestExpiryIsLoggedDaily(t *testing.T) {
+	testenv.Large(t)
 	const day, soon, expired = 24 * time.Hour, "certificate expires soon", "certificate has expired"
 	watchClientTLS(t, func(w *watched) {
 		w.onDisk.TLS.ClientCA = ""

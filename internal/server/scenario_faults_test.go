@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"limitd/internal/config"
+	"limitd/internal/testutil/testenv"
 )
 
 // replacedWithin bounds the time without an admission when the leader's disk stalls or fails.
@@ -102,6 +103,7 @@ func TestScenarioFollowerDiskStalls(t *testing.T) {
 
 // No other leader would be faster, so the leader stays, however long that lasts.
 func TestScenarioAllDisksAreSlow(t *testing.T) {
+	testenv.Large(t)
 	simulateCluster(t, 3, func(sc *scenario) {
 		const callsPerSecond = 80
 		length := 10 * time.Minute

@@ -89,8 +89,9 @@ func TestEntryComesBackAsItWas(t *testing.T) {
 // A truncation that is cut short must leave a log without holes: raft and the
 // check at the start count on it.
 func TestTruncationInStepsLeavesNoHole(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
-	cases := []struct {
+	for _, tc := range []struct {
 		name       string
 		lo, hi     uint64
 		want       [2]uint64
@@ -102,8 +103,7 @@ func TestTruncationInStepsLeavesNoHole(t *testing.T) {
 		{"beyond both ends", 0, 9999, [2]uint64{0, 0}, [2]uint64{1, 3976}},
 		{"one", 5000, 5000, [2]uint64{1, 4999}, [2]uint64{1, 4999}},
 		{"nothing", 6000, 7000, [2]uint64{1, 5000}, [2]uint64{1, 5000}},
-	}
-	for _, tc := range testenv.Size(cases[:2], cases) {
+	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for _, interrupted := range []bool{true, false} {
 				s := openTestLog(t, t.TempDir(), func(error) {})

@@ -138,6 +138,7 @@ func TestWalIsUntouchedUntilTheFirstWrite(t *testing.T) {
 
 // What reads while segments are sealed and deleted gets the entry, or that there is none.
 func TestWalIsReadWhileItIsCut(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
 	dir := t.TempDir()
 	s, _ := smallWal(t, dir)

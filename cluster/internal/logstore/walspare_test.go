@@ -14,10 +14,12 @@ import (
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/walfile"
 	"limitd/internal/testutil/diskfault"
+	"limitd/internal/testutil/testenv"
 )
 
 // A segment's blocks are written before the first append to it: none is a hole, or only set aside.
 func TestASegmentIsMadeOfZerosThatWereWritten(t *testing.T) {
+	testenv.Large(t)
 	t.Parallel()
 	dir := t.TempDir()
 	s, w := smallWal(t, dir)

@@ -11,6 +11,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/cli/calltrace"
+	"limitd/internal/testutil/testenv"
 )
 
 func mustParseLimit(t testing.TB, text string) algo.Limit {
@@ -169,6 +170,7 @@ func (e *endless) Read(b []byte) (int, error) {
 
 // A long file costs no memory: 32 MB of lines are read with less than 8 MB more.
 func TestAHugeTraceIsNotKept(t *testing.T) {
+	testenv.Large(t)
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)

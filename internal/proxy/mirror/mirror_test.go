@@ -12,6 +12,7 @@ import (
 	"limitd/internal/base/switches"
 	"limitd/internal/proxy/mirror/board"
 	"limitd/internal/store/script"
+	"limitd/internal/testutil/testenv"
 )
 
 const count = "return(redis.call('INCR','n'))"
@@ -110,6 +111,7 @@ func TestReloadScripts(t *testing.T) {
 }
 
 func TestFullQueue(t *testing.T) {
+	testenv.Large(t)
 	r := newRig(t)
 	c := r.connect(r.addr)
 	r.node.Disk.Lock()

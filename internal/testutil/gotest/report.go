@@ -39,6 +39,7 @@ type results struct {
 	ended          map[testID]bool
 	doubts         map[testID]string // a test's last inconclusive check
 	passed, failed int
+	large          int // the tests that [testenv.Large] has left out
 	skipped        []string
 	inconclusive   []testID // the tests with doubts that did not fail
 	commands       []string // one that repeats each failed top-level test
@@ -68,6 +69,9 @@ func (r *results) report(events io.Reader) error {
 	}
 	for _, line := range slices.Concat(r.skipped, r.commands) {
 		fmt.Fprintln(r.w, line)
+	}
+	if r.large > 0 {
+		fmt.Fprintf(r.w, "%d large tests are %s\n", r.large, testenv.LargeMark)
 	}
 	fmt.Fprintf(r.w, "%d tests passed, %d failed, %d skipped, %d inconclusive\n", r.passed, r.failed, len(r.skipped), len(r.inconclusive))
 	if len(r.ended) == 0 {
@@ -120,6 +124,8 @@ func (r *results) end(id testID, action string, output []string) {
 		}
 	case doubted:
 		r.inconclusive = append(r.inconclusive, id)
+	case action == "skip" && strings.HasSuffix(skipReason(output), testenv.LargeMark):
+		r.large++
 	case action == "skip":
 		r.skipped = append(r.skipped, fmt.Sprintf("SKIPPED: %v: %s", id, skipReason(output)))
 	default:
@@ -139,8 +145,10 @@ func resultFirst(output []string) []string {
 // command returns the shell command that runs one test with the flags and the seed of this run.
 func (r *results) command(id testID) string {
 	words := []string{"go test"}
-	if seed := os.Getenv("RAPID_SEED"); seed != "" {
-		words = slices.Insert(words, 0, "RAPID_SEED="+seed)
+	for _, name := range []string{"RAPID_SEED", testenv.QuickEnv} {
+		if value := os.Getenv(name); value != "" {
+			words = slices.Insert(words, 0, name+"="+value)
+		}
 	}
 	for _, arg := range id.only(r.args) {
 		if strings.ContainsAny(arg, "^$|") {

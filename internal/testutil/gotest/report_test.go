@@ -15,6 +15,8 @@ func TestReportShowsAllThatDidNotPass(t *testing.T) {
 {"Action":"output","Package":"p","Test":"TestRoot","Output":"    a_test.go:3: needs root\n"}
 {"Action":"output","Package":"p","Test":"TestRoot","Output":"--- SKIP: TestRoot (0.00s)\n"}
 {"Action":"skip","Package":"p","Test":"TestRoot"}
+{"Action":"output","Package":"p","Test":"TestHuge","Output":"    a_test.go:5: left to make test-full\n"}
+{"Action":"skip","Package":"p","Test":"TestHuge"}
 {"Action":"output","Package":"p","Test":"TestWrong","Output":"=== RUN   TestWrong\n"}
 {"Action":"output","Package":"p","Test":"TestWrong","Output":"    a_test.go:4: got 1, want 2\n"}
 {"Action":"output","Package":"p","Test":"TestWrong","Output":"--- FAIL: TestWrong (0.00s)\n"}
@@ -28,10 +30,12 @@ func TestReportShowsAllThatDidNotPass(t *testing.T) {
 FAIL	p
 panic: test timed out
 SKIPPED: p TestRoot: a_test.go:3: needs root
-FAILED: RAPID_SEED=7 go test p -tags slow -count=1 -run '^TestWrong$'
+FAILED: LIMITD_TEST_QUICK=1 RAPID_SEED=7 go test p -tags slow -count=1 -run '^TestWrong$'
+1 large tests are left to make test-full
 1 tests passed, 1 failed, 1 skipped, 1 inconclusive
 `
 	t.Setenv("RAPID_SEED", "7")
+	t.Setenv("LIMITD_TEST_QUICK", "1")
 	var got strings.Builder
 	if err := newResults(&got, []string{"-tags", "slow", "./..."}).report(strings.NewReader(events)); err != nil || got.String() != want {
 		t.Errorf("got %q, %v", got.String(), err)

@@ -46,11 +46,3 @@ func (o *Output) String() string {
 	defer o.mu.Unlock()
 	return o.b.String()
 }
-
-// Size chooses a test's size or number of seeds: short under -short, as in make test, and otherwise full.
-func Size[T any](short, full T) T {
-	if testing.Short() {
-		return short
-	}
-	return full
-}

@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"limitd/internal/store/data"
+	"limitd/internal/testutil/testenv"
 	"limitd/limiter/internal/call"
 )
 
 func TestASlidingLogReplicatesOnlyItsChange(t *testing.T) {
+	testenv.Large(t)
 	const members, measured = 10_000, 5_000
 	o, rnd, now, written := offline(0), rand.New(rand.NewPCG(1, 1)), testStart, 0
 	var want []string

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"limitd/internal/store/data"
+	"limitd/internal/testutil/testenv"
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/state"
 )
@@ -40,6 +41,7 @@ func wantResult(t *testing.T, o *Offline, command string, want any) {
 }
 
 func TestAScriptCanUseTheLongestSortedSet(t *testing.T) {
+	testenv.Large(t)
 	o := fill(t, "zadd", data.MaxLength, func(i int) []any { return []any{i, scattered(i)} })
 	if r := o.command(testStart, "eval", "return redis.call('zrange', 'k', 0, -1)", 0); len(r.Items) != data.MaxLength {
 		t.Errorf("zrange returned %d members: %s", len(r.Items), r.Text)
@@ -61,6 +63,7 @@ func TestAScriptCanUseTheLongestSortedSet(t *testing.T) {
 }
 
 func TestAScriptCanUseTheLongestListAndHash(t *testing.T) {
+	testenv.Large(t)
 	o := fill(t, "rpush", data.MaxLength, func(i int) []any { return []any{i % 2} })
 	wantResult(t, o, "lrem k 0 1", data.MaxLength/2)
 	o = fill(t, "hset", data.MaxLength, func(i int) []any { return []any{i, 1} })
@@ -78,6 +81,7 @@ func TestAScriptCanUseTheLargestCollection(t *testing.T) {
 }
 
 func TestATransactionCanTrimTheLongestSortedSet(t *testing.T) {
+	testenv.Large(t)
 	o := fill(t, "zadd", data.MaxLength, func(i int) []any { return []any{i, scattered(i) + strings.Repeat("x", 60)} })
 	calls := []call.Call{commandCall("zremrangebyscore", "k", 0, data.MaxLength-11), commandCall("zcard", "k")}
 	c := call.Call{Op: call.Exec, Body: &call.Body{Calls: calls}}
