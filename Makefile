@@ -81,7 +81,7 @@ GOTEST = RAPID_SEED=1 $(GO) run ./internal/testutil/gotest -vet=off -p 3 -parall
 
 # The product's tests that need only Go, with few seeds and small sizes. Packages that have not changed are not run again.
 test:
-	@LIMITD_TEST_QUICK=1 GOGC=400 $(GOTEST) -short $(PRODUCT)
+	@LIMITD_TEST_QUICK=1 GOGC=400 GOMEMLIMIT=600MiB $(GOTEST) -short $(PRODUCT)
 
 # The same with all fixed seeds and sizes, and the tests of the harnesses, the manual and the planted defects.
 .PHONY: test-full vet-darwin
