@@ -13,8 +13,9 @@ NFPM        ?= $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 .PHONY: run build install dist dist-packages dist-lambda dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions sick mirror shards release-check nightly previous bench bench-failover bench-previous
 
 # The builds and the tests have the same settings, so that they share compiled packages. To save time, the
-# compiler writes no DWARF, and collects garbage only at a limit that keeps the build within 2 GB. It does
-# not inline in large libraries that no call passes through. The benchmarks do not use these settings.
+# compiler writes no DWARF, and collects garbage only at a limit that keeps the build within 2 GB on two cores.
+# It does not inline in large libraries that are not on the request path of a node or a proxy.
+# The benchmarks do not use these settings.
 NOT_INLINED = github.com/redis github.com/aws github.com/prometheus
 COMPILING = build dist-packages dist-lambda dist-image references test test-full vet-darwin go-env
 CGO_ENABLED ?= 0
@@ -79,7 +80,8 @@ HARNESSES = $(filter-out ./e2e/smoke ./proc/timeslice, \
 PRODUCT = ./cluster ./resp ./internal/proxy $(filter-out $(HARNESSES),$(PACKAGES))
 GOTEST = RAPID_SEED=1 $(GO) run ./internal/testutil/gotest -vet=off -p 3 -parallel 6
 
-# The product's tests that need only Go, with few seeds and small sizes. Packages that have not changed are not run again.
+# The product's tests that need only Go, with few seeds and without the largest. They too collect garbage less often.
+# Packages that have not changed are not run again.
 test:
 	@LIMITD_TEST_QUICK=1 GOGC=400 GOMEMLIMIT=600MiB $(GOTEST) -short $(PRODUCT)
 

@@ -18,7 +18,7 @@ import (
 
 // The subtests share an S3 server, because it is slow to start.
 func TestReleaseBucketStaysInUse(t *testing.T) {
-	forEachReleaseFrom(t, bucketVersion, func(t *testing.T, rel release) {
+	forEachReleaseSinceVersion(t, bucketVersion, func(t *testing.T, rel release) {
 		s3 := s3test.Start(t)
 		t.Run("marker", func(t *testing.T) { checkMarker(t, rel, bucket{t, s3, "marker"}) })
 		t.Run("backups", func(t *testing.T) { checkBackups(t, rel, bucket{t, s3, "backups"}) })

@@ -148,7 +148,7 @@ func checkLinks(t *testing.T, proxyBin string, c *framework.Cluster) {
 
 // A proxy of one build uses what version 3 of the protocol added, with two shards of the other.
 func TestReleaseProxiesUseVersion3(t *testing.T) {
-	forEachReleaseFrom(t, bucketVersion, func(t *testing.T, rel release) {
+	forEachReleaseSinceVersion(t, bucketVersion, func(t *testing.T, rel release) {
 		t.Run("old proxy", func(t *testing.T) { checkVersion3(t, rel.bin, framework.Binary, framework.StartPatientCluster(t, 3)) })
 		t.Run("old nodes", func(t *testing.T) { checkVersion3(t, framework.Binary, rel.bin, rel.start(t, 3, "")) })
 	})
@@ -172,13 +172,13 @@ func checkVersion3(t *testing.T, proxyBin, nodeBin string, first *framework.Clus
 		t.Errorf("the proxy has the ID %s at shard 0, and %s at shard 1", id, other)
 	}
 
-	// Stand in: shard 1 has no node, so only shard 0 can answer on its port.
+	// link.StandIn: shard 1 has no node, so only shard 0 can answer on its port. The key is in slot 3300.
 	second.Nodes[0].Kill()
 	p.AwaitLog("no node that is up knows a leader") // an earlier call could be in doubt, and would get no stand-in
 	wantError(framework.Dial(t, framework.Addr(p.port+1)), "MOVED 3300 "+framework.Addr(p.port), "INCR", key)
 
-	// Say busy: no shard can stand in now, so the survivor answers. Without the flag, its error would
-	// have another prefix or a longer text.
+	// link.SayBusy: no shard can stand in now, so the survivor answers. Without the flag, its error would
+	// have another beginning.
 	for _, nd := range first.Others(leader) {
 		nd.Kill()
 	}

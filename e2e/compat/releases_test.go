@@ -65,9 +65,9 @@ func forEachReleaseSince(t *testing.T, entry int64, test func(*testing.T, releas
 	runReleases(t, entry, test)
 }
 
-// forEachReleaseFrom leaves out the releases before a version. It is for formats that came without a
+// forEachReleaseSinceVersion leaves out the releases before a version. It is for formats that came without a
 // new entry version.
-func forEachReleaseFrom(t *testing.T, version string, test func(*testing.T, release)) {
+func forEachReleaseSinceVersion(t *testing.T, version string, test func(*testing.T, release)) {
 	t.Parallel()
 	runReleasesIf(t, func(rel release) bool { return rel.isAtLeast(version) }, test)
 }

@@ -78,7 +78,7 @@ policy.caller.rule = [{name = 'quota', by = 'customer', limits = 'fixed:1000/mon
 policy.all.rule = [{name = 'quota', by = 'customer', limits = 'fixed:1000/month', keep = '400d'}]
 policy.left.rule = [{name = 'quota', by = 'customer', limits = 'fixed:1000/month', keep = '400d'%s}]`
 
-	forEachReleaseFrom(t, bucketVersion, func(t *testing.T, rel release) {
+	forEachReleaseSinceVersion(t, bucketVersion, func(t *testing.T, rel release) {
 		c := rel.start(t, 1, "")
 		nd := c.Nodes[0]
 		rel.awaitLevel(c)

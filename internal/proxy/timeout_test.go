@@ -28,7 +28,7 @@ func TestSlowLeaderAnswersWithinTheProxysTimeout(t *testing.T) {
 		c.send(command)
 		switch got := c.reply(); {
 		case strings.Contains(got, want):
-		case timing.Machine().Longest(timing.Since(began)) >= margin:
+		case strings.Contains(got, "no node has answered") && timing.Machine().Longest(timing.Since(began)) >= margin:
 			testenv.Inconclusive(t, "got %s, want %s; the machine stalled", got, want)
 		default:
 			t.Errorf("got %s, want %s", got, want)

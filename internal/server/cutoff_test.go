@@ -42,7 +42,8 @@ func TestAFollowerCutOffForAnHourDeniesNothingFromOldState(t *testing.T) {
 		if reset := leader.must("DEL", "k"); fmt.Sprint(reset) != "1" {
 			sc.Fatalf("DEL answered %v", reset)
 		}
-		for _, cost := range []string{"2", "0", "1"} { // 1 is last, so that it is not forwarded and charged later
+		// The first two cannot charge. After them, the follower knows no leader, and so does not forward the third.
+		for _, cost := range []string{"2", "0", "1"} {
 			if reply, err := throttle(cost); err == nil {
 				sc.Fatalf("a cost of %s was answered from old state: %v", cost, reply)
 			}

@@ -23,7 +23,7 @@ func Size[T any](quick, full T) T {
 	return full
 }
 
-// Large leaves a test out of make test, because its size or its length in virtual time is its point.
+// Large leaves a test out of make test, because it needs much data or a long scenario.
 func Large(t testing.TB) {
 	t.Helper()
 	if Quick() {
