@@ -47,19 +47,21 @@ func TestSDKRegionalCallsStayLocal(t *testing.T) {
 						users[i] = "credited"
 					}
 				}
-				began := time.Now()
-				before := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted")
-				if admitted := call(t, far.Addr, gap, users); admitted != calls {
-					t.Fatalf("%d of %d calls were admitted", admitted, calls)
+				for range 3 { // a busy machine can stall the node, which then forwards everything
+					before := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted")
+					if admitted := call(t, far.Addr, gap, users); admitted != calls {
+						t.Fatalf("%d of %d calls were admitted", admitted, calls)
+					}
+					stayed := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted") - before
+					t.Logf("%d of %d stayed local", stayed, local)
+					if stayed > local {
+						t.Fatal("the calls with credits did not need the leader")
+					}
+					if 10*stayed >= 9*local {
+						return
+					}
 				}
-				stayed := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted") - before
-				t.Logf("%d of %d stayed local", stayed, local)
-				if stayed > local {
-					t.Fatal("the calls with credits did not need the leader")
-				}
-				if 10*stayed < 9*local { // a node that has stalled forwards everything
-					framework.FailUnlessStalled(t, began, "fewer than 0.9 of the calls stayed local")
-				}
+				t.Error("fewer than 0.9 of the calls stayed local")
 			})
 		}
 	}
