@@ -81,7 +81,7 @@ func TestSDKTutorial(t *testing.T) {
 func startTutorialApp(t *testing.T, name, code, script string, env []string) {
 	dir := filepath.Join(t.TempDir(), "hello")
 	framework.MustRun(t, "../..", "sh", "-ec", `mkdir "$0/hello" "$0/limitd"
-tar -c --exclude node_modules --exclude dist go.mod go.sum client sdk | tar -x -C "$0/limitd"`, filepath.Dir(dir))
+tar -c --exclude node_modules --exclude dist go.mod go.sum client internal/base/redisclient sdk | tar -x -C "$0/limitd"`, filepath.Dir(dir))
 	if err := os.WriteFile(filepath.Join(dir, name), []byte(code), 0o600); err != nil {
 		t.Fatal(err)
 	}
