@@ -23,7 +23,7 @@ func TestReleaseExportedNamesRemain(t *testing.T) {
 	t.Parallel()
 	now := exportedAPI(t, releases[len(releases)-1].publicPackages(), "go", "-C", "../..", "list")
 	runReleases(t, 0, func(t *testing.T, rel release) {
-		// With the settings of release.build, so that nothing is compiled again.
+		// With the settings of buildReleases, so that nothing is compiled again.
 		for _, line := range exportedAPI(t, rel.publicPackages(), "go", "-C", rel.src, "list", "-trimpath") {
 			if !slices.Contains(now, line) {
 				t.Errorf("removed or changed: %s", line)

@@ -52,9 +52,24 @@ func (r release) isAtLeast(version string) bool {
 	return slices.Compare(versionNumbers(r.version), versionNumbers(version)) >= 0
 }
 
-func (r release) build() error { return framework.BuildCommit(r.commit, r.src, r.bin) }
+// located returns the release with the paths of its source and its binary.
+func (r release) located() release {
+	r.src = filepath.Join(framework.BuildDir, r.commit)
+	r.bin = filepath.Join(framework.BuildDir, "limitd-"+r.commit)
+	return r
+}
 
-var releaseBuilds sync.Map // by commit: a function that builds it once
+// buildReleases builds all of them before any test uses one. Beside the compilers, the tests'
+// nodes and clients would not run for seconds.
+var buildReleases = sync.OnceValue(func() error {
+	for _, rel := range releases {
+		rel = rel.located()
+		if err := framework.BuildCommit(rel.commit, rel.src, rel.bin); err != nil {
+			return err
+		}
+	}
+	return nil
+})
 
 // forEachRelease runs a test for all releases, in parallel.
 func forEachRelease(t *testing.T, test func(*testing.T, release)) { forEachReleaseSince(t, 0, test) }
@@ -78,18 +93,16 @@ func runReleases(t *testing.T, entry int64, test func(*testing.T, release)) {
 }
 
 func runReleasesIf(t *testing.T, selected func(release) bool, test func(*testing.T, release)) {
+	if err := buildReleases(); err != nil {
+		t.Fatalf("build the releases (a shallow clone needs git fetch --unshallow): %v", err)
+	}
 	for _, rel := range releases {
 		if !selected(rel) {
 			continue
 		}
 		t.Run(rel.commit, func(t *testing.T) {
 			t.Parallel()
-			rel.src, rel.bin = filepath.Join(framework.BuildDir, rel.commit), filepath.Join(framework.BuildDir, "limitd-"+rel.commit)
-			build, _ := releaseBuilds.LoadOrStore(rel.commit, sync.OnceValue(rel.build))
-			if err := build.(func() error)(); err != nil {
-				t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
-			}
-			test(t, rel)
+			test(t, rel.located())
 		})
 	}
 }

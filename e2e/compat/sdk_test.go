@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -43,7 +44,11 @@ func TestReleaseNodeSDK(t *testing.T) {
 		return framework.MustRun(t, ".", "node", "../sdk/node/api.mjs", dir)
 	}
 	now, installed := api(t, "../../sdk/node"), sdktest.InstallTarball(t)
+	// Each release keeps a core busy with compilers and clients, and the live test has timeouts of seconds.
+	cores := make(chan struct{}, runtime.GOMAXPROCS(0))
 	runReleases(t, billingEntry, func(t *testing.T, rel release) {
+		cores <- struct{}{}
+		defer func() { <-cores }()
 		released := filepath.Join(rel.src, "sdk/node")
 		modules, _ := filepath.Abs("../../sdk/node/node_modules")
 		if err := os.Symlink(modules, filepath.Join(released, "node_modules")); err != nil && !os.IsExist(err) {
