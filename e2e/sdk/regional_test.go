@@ -47,21 +47,19 @@ func TestSDKRegionalCallsStayLocal(t *testing.T) {
 						users[i] = "credited"
 					}
 				}
-				for range 3 { // a busy machine can stall the node, which then forwards everything
-					before := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted")
-					if admitted := call(t, far.Addr, gap, users); admitted != calls {
-						t.Fatalf("%d of %d calls were admitted", admitted, calls)
-					}
-					stayed := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted") - before
-					t.Logf("%d of %d stayed local", stayed, local)
-					if stayed > local {
-						t.Fatal("the calls with credits did not need the leader")
-					}
-					if 10*stayed >= 9*local {
-						return
-					}
+				before, began := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted"), time.Now()
+				if admitted := call(t, far.Addr, gap, users); admitted != calls {
+					t.Fatalf("%d of %d calls were admitted", admitted, calls)
 				}
-				t.Error("fewer than 0.9 of the calls stayed local")
+				stayed := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted") - before
+				t.Logf("%d of %d stayed local", stayed, local)
+				if stayed > local {
+					t.Fatal("the calls with credits did not need the leader")
+				}
+				// A stalled node forwards everything, and a stalled SDK stops waiting for a free connection.
+				if 10*stayed < 9*local {
+					framework.FailUnlessStalled(t, began, "fewer than 0.9 of the calls stayed local")
+				}
 			})
 		}
 	}
@@ -107,14 +105,9 @@ const regionDistance = 150 * time.Millisecond
 
 // checkPipelined times 2000 checks that all need the leader. One at a time on 64 connections, they would take 32 round trips.
 func checkPipelined(t *testing.T, burst func() time.Duration) {
-	for range 3 {
-		took := burst()
-		t.Logf("2000 forwarded calls took %v", took)
-		if took < 31*regionDistance {
-			return
-		}
-	}
-	t.Error("they were not pipelined")
+	took := burst()
+	t.Logf("2000 forwarded calls took %v", took)
+	framework.CheckLatency(t, "2000 forwarded calls", 31*regionDistance, took, time.Now().Add(-took))
 }
 
 // startRegion returns a non-voter that admits locally and knows of the user with credits.
