@@ -85,7 +85,7 @@ const saveWait = 5
 func (n *Node) awaitCurrent(d time.Duration) bool {
 	ctx, cancel := n.awake.Timeout(d)
 	defer cancel()
-	t := time.NewTicker(n.awake.Every)
+	t := time.NewTicker(n.awake.TickInterval)
 	defer t.Stop()
 	for {
 		if n.lease.InTouch() && (!n.Leading() || n.ConfirmLeader(n.cfg.Heartbeat)) {

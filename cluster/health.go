@@ -40,7 +40,7 @@ type health struct {
 func (hl *health) watch() {
 	var writes writesUnderWay
 	var ceded int64
-	for range hl.Life.Ticks(clock.StepEvery) {
+	for range hl.Life.Ticks(clock.MaxTickInterval) {
 		hl.watchFailures(&writes)
 		hl.cede(&ceded)
 	}
@@ -58,7 +58,7 @@ func (hl *health) watchFailures(w *writesUnderWay) {
 		hl.Life.Fatal(logstore.WithRemedy(err))
 		return
 	}
-	if wait := w.look(hl.Disk, hl.Awake.Ran()); wait > hl.Cfg.DiskStall {
+	if wait := w.look(hl.Disk, hl.Awake.Elapsed()); wait > hl.Cfg.DiskStall {
 		hl.Life.Fatal(hl.unfinishedWrite(wait))
 		return
 	}
@@ -81,7 +81,7 @@ func (w *writesUnderWay) look(d *logstore.Disk, ran int64) time.Duration {
 }
 
 // oneWrite is a write by the boot time at which it began.
-type oneWrite struct{ clock.Lasting[int64] }
+type oneWrite struct{ clock.Unchanged[int64] }
 
 // waits tells for how long it has been under way. When a write is first seen, ran may be a
 // step old, and would make the write as much older than it is.
@@ -104,13 +104,13 @@ const writesDead = 6
 
 // watchWrites stops a node that leads and cannot write: its heartbeats would keep
 // the others from electing one that can.
-func (hl *health) watchWrites(w *clock.Lasting[achieved]) {
+func (hl *health) watchWrites(w *clock.Unchanged[achieved]) {
 	l := hl.lead.Active()
 	if l == nil {
-		*w = clock.Lasting[achieved]{}
+		*w = clock.Unchanged[achieved]{}
 		return
 	}
-	quiet := w.Observe(achieved{l, hl.proposer.LastCommit()}, hl.Awake.Ran())
+	quiet := w.Observe(achieved{l, hl.proposer.LastCommit()}, hl.Awake.Elapsed())
 	if quiet > max(writesDead*clustertime.TickEvery, hl.Cfg.DiskStall) {
 		hl.Life.Fatal(fmt.Errorf("no write has succeeded on this leader for %s", quiet.Round(time.Second)))
 	}
@@ -134,7 +134,7 @@ func (hl *health) probe(r *raft.Raft) {
 // awaitProbe waits for the answer; false if the node is over. While a snapshot is
 // being installed the loop answers nothing.
 func (hl *health) awaitProbe(answered <-chan struct{}) bool {
-	w := clock.Lasting[int64]{Value: hl.newestStep(), Since: hl.Awake.Ran()}
+	w := clock.Unchanged[int64]{Value: hl.newestStep(), Since: hl.Awake.Elapsed()}
 	t := time.NewTicker(env.CheckEvery)
 	defer t.Stop()
 	for {
@@ -156,8 +156,8 @@ func (hl *health) awaitProbe(answered <-chan struct{}) bool {
 
 // loopStuck says that the loop has had the time in which it must answer; while a
 // snapshot is being installed, from its newest step on.
-func (hl *health) loopStuck(w *clock.Lasting[int64]) error {
-	wait := w.Observe(hl.newestStep(), hl.Awake.Ran())
+func (hl *health) loopStuck(w *clock.Unchanged[int64]) error {
+	wait := w.Observe(hl.newestStep(), hl.Awake.Elapsed())
 	if wait <= hl.Cfg.DiskStall {
 		return nil
 	}
@@ -187,7 +187,7 @@ func (hl *health) newestStep() int64 {
 func (hl *health) cede(ceded *int64) {
 	boot := hl.Clock.Boot()
 	begun := hl.Disk.Writing.Load()
-	if !hl.replica.Stuck(boot) || begun == *ceded || hl.Awake.Paused(boot, int64(hl.Cfg.Heartbeat)) || !hl.replica.Leads() {
+	if !hl.replica.Stuck(boot) || begun == *ceded || hl.Awake.PausedWithin(boot, int64(hl.Cfg.Heartbeat)) || !hl.replica.Leads() {
 		return
 	}
 	if hl.transfers.Rest() > 0 {

@@ -63,7 +63,7 @@ func TestInstallIsNotAStuckLoopWhileItMoves(t *testing.T) {
 			installs[i] = n.replica.Transport.WatchInstall(raft.RPC{Reader: strings.NewReader("the last bytes"), RespChan: answers[i]})
 			io.ReadAll(installs[i].Reader)
 		}
-		w := clock.Lasting[int64]{Value: n.health.newestStep(), Since: n.awake.Ran()}
+		w := clock.Unchanged[int64]{Value: n.health.newestStep(), Since: n.awake.Elapsed()}
 		for i, moves := range []func(){
 			n.compactor.installMoved,
 			func() { n.disk.Truncate(func() error { return n.health.loopStuck(&w) }) },
@@ -112,7 +112,7 @@ func TestPauseIsNotTakenForAFailure(t *testing.T) {
 		n.clock.boot.Add(int64(time.Hour))
 		eventually(t, "the watchdogs to look", func() bool {
 			now := n.clock.Boot()
-			return n.awake.Paused(now, int64(time.Hour)) && !n.awake.Paused(now, 0)
+			return n.awake.PausedWithin(now, int64(time.Hour)) && !n.awake.PausedWithin(now, 0)
 		})
 		time.Sleep(2 * env.CheckEvery)
 		release()

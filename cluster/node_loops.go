@@ -21,7 +21,7 @@ const (
 // maintain does the chores of a node until Close: snapshots when enough has
 // changed, sweeping, the free disk.
 func (n *Node) maintain() {
-	step, check := time.NewTicker(clock.StepEvery), time.NewTicker(env.CheckEvery)
+	step, check := time.NewTicker(clock.MaxTickInterval), time.NewTicker(env.CheckEvery)
 	defer step.Stop()
 	defer check.Stop()
 	var pace snapshotPace
@@ -54,7 +54,7 @@ func (n *Node) maintain() {
 // succeed. A tick may wait for ever, for the turn or for its own entry; the look
 // must not.
 func (n *Node) proposeTicks() {
-	var w clock.Lasting[achieved]
+	var w clock.Unchanged[achieved]
 	one := make(chan struct{}, 1) // holds a token while a tick is under way
 	for range n.life.Ticks(env.CheckEvery) {
 		n.health.watchWrites(&w)

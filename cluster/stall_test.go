@@ -67,7 +67,7 @@ func TestOthersElectWhenTheLeadersDiskHangs(t *testing.T) {
 			t.Fatalf("it stopped before raft.disk_stall was over: %v", err)
 		}
 		l.runFor(4 * time.Second)
-		if err := l.health.loopStuck(&clock.Lasting[int64]{Value: l.health.newestStep()}); err == nil || !strings.Contains(err.Error(), "raft.disk_stall") {
+		if err := l.health.loopStuck(&clock.Unchanged[int64]{Value: l.health.newestStep()}); err == nil || !strings.Contains(err.Error(), "raft.disk_stall") {
 			t.Errorf("who looks at raft's loop sees %v", err)
 		}
 		eventually(t, "the node to stop", func() bool { return l.fatalReason() != nil })

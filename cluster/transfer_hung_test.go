@@ -118,7 +118,7 @@ func TestLeadershipGoesToAVoterThatRuns(t *testing.T) {
 				c.clock.boot.Add(int64(l.Node.cfg.Heartbeat * 2 / 5))
 				moved := c.clock.Boot()
 				for _, tn := range c.nodes {
-					eventually(c.t, "a step of its watchdog", func() bool { return !tn.awake.Paused(moved+int64(l.Node.cfg.Heartbeat/4), 0) })
+					eventually(c.t, "a step of its watchdog", func() bool { return !tn.awake.PausedWithin(moved+int64(l.Node.cfg.Heartbeat/4), 0) })
 				}
 			}
 			eventually(c.t, "a transfer", func() bool {

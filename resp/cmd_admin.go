@@ -245,7 +245,7 @@ func calendar(c *client, args [][]byte) error {
 // snapshotOpen is RL.SNAPSHOT OPEN. The backup belongs to the connection.
 func snapshotOpen(c *client, dst []byte, _ [][]byte) []byte {
 	c.closeBackup()
-	c.turn.end() // other pipelines must not wait for the disk
+	c.permit.release() // other pipelines must not wait for the disk
 	b, err := c.srv.svc.OpenBackup(c.user())
 	if err != nil {
 		return redcon.AppendError(dst, refusal(err))

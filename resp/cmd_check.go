@@ -54,7 +54,7 @@ func checkCommands() []*command {
 func blocking(run func(c *client, dst []byte, args [][]byte) ([]byte, error), cmd *command) *command {
 	cmd.settles, cmd.inMulti = true, barred
 	cmd.run = func(c *client, dst []byte, args [][]byte) []byte {
-		c.turn.end()
+		c.permit.release()
 		out, err := run(c, dst, args)
 		failed, ok := errors.AsType[*service.CallError](err)
 		c.batch.changed = c.batch.changed || (cmd.needs == auth.MayPolicy || cmd.has("write")) && (err == nil || ok && failed.Status == limiter.InDoubt)

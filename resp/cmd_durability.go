@@ -63,6 +63,6 @@ func (c *client) confirm(args [][]byte) (int64, error) {
 	case ms > 0 && ms < d.Milliseconds():
 		d = time.Duration(ms) * time.Millisecond
 	}
-	c.turn.end()
+	c.permit.release()
 	return int64(oneIf(c.srv.svc.Confirm(&c.receipts, d))), nil
 }

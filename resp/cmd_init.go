@@ -34,7 +34,7 @@ func clusterInit(c *client, dst []byte, args [][]byte) []byte {
 	if len(args) > 2 && from == nil && at <= 0 {
 		return redcon.AppendError(dst, errSyntax)
 	}
-	c.turn.end() // other pipelines must not wait for the peers and the disk
+	c.permit.release() // other pipelines must not wait for the peers and the disk
 	err := c.srv.svc.Init(c.user(), lost, from, at)
 	if errors.Is(err, ErrNotNow) {
 		return redcon.AppendError(dst, "TRYAGAIN "+err.Error())
@@ -63,7 +63,7 @@ func clusterRecover(c *client, dst []byte, args [][]byte) []byte {
 	if len(args) > 2 {
 		return redcon.AppendError(dst, errSyntax)
 	}
-	c.turn.end() // other pipelines must not wait for the peers
+	c.permit.release() // other pipelines must not wait for the peers
 	plan, err := c.srv.svc.Recover(c.user(), lost)
 	if err != nil {
 		return redcon.AppendError(dst, refusal(err))

@@ -83,7 +83,7 @@ func subscribe(kind int) func(*client, []byte, [][]byte) []byte {
 			}
 			dst = c.confirmation(dst, "subscribe", kind, name)
 		}
-		c.aloud = c.mute || c.skip
+		c.ignoreMute = c.mute || c.skip
 		return dst
 	}
 }
@@ -108,7 +108,7 @@ func unsubscribe(kind int) func(*client, []byte, [][]byte) []byte {
 		if len(names) == 0 {
 			dst = c.confirmation(dst, "unsubscribe", kind, nil)
 		}
-		c.aloud = c.mute || c.skip
+		c.ignoreMute = c.mute || c.skip
 		return dst
 	}
 }

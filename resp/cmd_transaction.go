@@ -140,12 +140,12 @@ func execQueued(c *client, _ [][]byte) error {
 	// command may read this node's state or change the session, and needs the outcome.
 	waits := slices.ContainsFunc(tx.queue, func(q queued) bool { return q.cmd.ask == nil })
 	if waits {
-		c.slow++
+		c.slowCommands++
 		c.batch.more = true
 		c.settle()
 		c.batch.more = false
 	}
-	c.carried += tx.bytes
+	c.extraBytes += tx.bytes
 	c.tx.running = true
 	c.gatherQueued(tx.queue, watching.keys, exec)
 	c.tx.running = false
@@ -168,7 +168,7 @@ func (c *client) gatherQueued(queue []queued, watched []watchedKey, exec *comman
 	c.reply(redcon.AppendArray(c.begin(), len(queue)))
 	c.gatherWatched(watched)
 	for _, q := range queue {
-		c.stop(q.cmd)
+		c.switchStats(q.cmd)
 		c.stats.calls++
 		switch q.db, c.tag = c.db.Load(), q.tag; {
 		case q.cmd.ask != nil:
@@ -182,7 +182,7 @@ func (c *client) gatherQueued(queue []queued, watched []watchedKey, exec *comman
 			c.reply(c.runQueued(c.begin(), &q))
 		}
 	}
-	c.stop(exec)
+	c.switchStats(exec)
 	if len(s.chunk.Calls) == first {
 		return
 	}

@@ -297,7 +297,7 @@ func FuzzConnection(f *testing.F) {
 			t.Fatalf("%q (%d): the connection is not gone", input, how)
 		}
 		eventually(t, "nothing is left behind", func() bool {
-			return s.buffers.Used() == 0 && s.connected() == 0 && len(s.turns) == 0
+			return s.buffers.Used() == 0 && s.connected() == 0 && len(s.permits) == 0
 		})
 	})
 }

@@ -56,7 +56,7 @@ func (c *client) call(r *form) *limiter.Call {
 	call := c.s.chunk.Add()
 	call.NS = uint8(c.db.Load())
 	call.Tag, c.tag = c.tag, 0
-	c.carried += c.patterns
+	c.extraBytes += c.patterns
 	return call
 }
 
@@ -108,10 +108,10 @@ func (c *client) reply(dst []byte) {
 		at = &c.s.out
 	}
 	if start := len(*at); c.mute || c.skip {
-		if !c.aloud {
+		if !c.ignoreMute {
 			dst = dst[:start]
 		}
-		c.aloud = false
+		c.ignoreMute = false
 	} else if len(dst) > start && dst[start] == '-' {
 		c.erred(c.stats.command, dst[start:])
 	}
@@ -150,7 +150,7 @@ func (c *client) settleWithin(wait time.Duration) bool {
 
 // submit has the gathered calls answered, or returns why none of them was run.
 func (c *client) submit(wait time.Duration) error {
-	c.turn.end()
+	c.permit.release()
 	if c.proxied.staged {
 		c.srv.svc.Finish(c.user(), &c.s.chunk)
 		return nil

@@ -25,9 +25,9 @@ type repeat struct {
 // repeatBytes is enough for an RL.TAKE whose limit has several options.
 const repeatBytes = 128
 
-// again gathers the call of the command at the front of b, if that repeats the remembered command
+// execRepeat gathers the call of the command at the front of b, if that repeats the remembered command
 // with any key. It returns the number of bytes consumed, or 0 if the command must be parsed.
-func (c *client) again(b []byte) int {
+func (c *client) execRepeat(b []byte) int {
 	r := &c.s.repeat
 	if r.cmd == nil || r.cmd != c.stats.command || !c.plain() || !bytes.HasPrefix(b, r.ends[:r.head]) {
 		return 0
@@ -47,12 +47,12 @@ func (c *client) again(b []byte) int {
 // restrictions, the session is not in a transaction, muted, tracking or subscribed, and the parser is
 // not in the middle of a command.
 func (c *client) plain() bool {
-	return c.free && !c.tx.open && !c.mute && !c.skip && !c.skipNext && !c.track.on && !c.subs.only && c.s.parser.Idle()
+	return c.unrestricted && !c.tx.open && !c.mute && !c.skip && !c.skipNext && !c.track.on && !c.subs.only && c.s.parser.Idle()
 }
 
-// remember stores the command that exec has just handled, if it is simple enough for again to
-// repeat. raw has the command's bytes, and args point into raw.
-func (c *client) remember(raw []byte, args [][]byte) {
+// rememberRepeat stores the command that exec has just handled, if it is simple enough for
+// execRepeat. raw has the command's bytes, and args point into raw.
+func (c *client) rememberRepeat(raw []byte, args [][]byte) {
 	s := c.s
 	if len(args) < 3 || raw[0] != '*' || len(s.pending) == 0 || len(s.chunk.Calls) == 0 {
 		return

@@ -82,9 +82,9 @@ func TestARepeatedCallNeedsTheRight(t *testing.T) {
 	if out, err := free.feed(slices.Concat(call, call)); err != nil || free.s.repeat.cmd == nil {
 		t.Fatalf("%q, %v: nothing is remembered", out, err)
 	}
-	free.free = false
-	if n := free.again(call); n != 0 {
-		t.Errorf("a session that is not free took %d bytes without a look at its rights", n)
+	free.unrestricted = false
+	if n := free.execRepeat(call); n != 0 {
+		t.Errorf("a restricted session took %d bytes without a look at its rights", n)
 	}
 }
 

@@ -138,7 +138,7 @@ func (c *client) finishRequest() {
 // runCommands runs the first commands of b, and returns their length. Their calls may be left gathered.
 func (c *client) runCommands(b []byte) (n int, _ link.Outcome) {
 	for count := 0; n < len(b) && c.quit == nil && !c.batchIsFull(count, n); count++ {
-		if taken := c.again(b[n:]); taken > 0 {
+		if taken := c.execRepeat(b[n:]); taken > 0 {
 			n += taken
 			continue
 		}
@@ -170,7 +170,7 @@ func (c *client) runCommands(b []byte) (n int, _ link.Outcome) {
 			break
 		}
 		c.exec(args)
-		c.remember(b[n-taken:n], args)
+		c.rememberRepeat(b[n-taken:n], args)
 	}
 	if c.quit == wire.ErrHTTP {
 		c.quit = errQuit // without a reply, the proxy would send the batch again
@@ -185,7 +185,7 @@ func (c *client) batchIsFull(commands, bytes int) bool {
 		return false
 	}
 	replies := len(c.s.out) + len(c.s.literals)
-	return commands == c.srv.cfg.MaxPipeline || bytes+c.carried > chunkSize || replies > min(flushSize, c.srv.cfg.OutputBuffer)
+	return commands == c.srv.cfg.MaxPipeline || bytes+c.extraBytes > chunkSize || replies > min(flushSize, c.srv.cfg.OutputBuffer)
 }
 
 // refuseInput ends the connection for a command that the parser has refused, or that is empty.
@@ -194,7 +194,7 @@ func (c *client) refuseInput(err error) {
 		err = wire.ProtocolError("RL.BATCH takes only whole commands")
 	}
 	c.s.parser.Begin()
-	c.stop(nil)
+	c.switchStats(nil)
 	c.reply(redcon.AppendError(c.begin(), "ERR "+err.Error()))
 	c.quit = err
 }
@@ -255,7 +255,7 @@ func (c *client) runAlone(cmd *command, args [][]byte) {
 	administers := cmd.needs == MayAdmin || cmd.needs == MayPolicy || cmd.has("write")
 	if administers && a.Again {
 		c.skip, c.skipNext = c.skipNext, false
-		c.stop(cmd)
+		c.switchStats(cmd)
 		c.fail(errNotRepeated)
 		return
 	}

@@ -76,7 +76,7 @@ func resume(c *client, dst []byte, args [][]byte) []byte {
 		c.mute, c.quit = false, errQuit // the session is restored only in part
 		return redcon.AppendError(dst, errResume+err.Error())
 	}
-	c.aloud = c.mute
+	c.ignoreMute = c.mute
 	return redcon.AppendOK(dst)
 }
 

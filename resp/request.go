@@ -74,7 +74,7 @@ func (s *Server) Execute(req Request, deliver func(replies []byte)) error {
 		if text := s.unfit(args, in[start:]); text != "" {
 			c.answerAll(in[:start])
 			in = nil
-			c.stop(nil)
+			c.switchStats(nil)
 			c.stats.commands++
 			c.tx.failed = true
 			c.fail(text)

@@ -36,7 +36,7 @@ type Server struct {
 	pool       pool
 	buffers    buffers.Budget
 	subscribed buffers.Budget // the memory of subscriptions, apart, so that they cannot starve commands
-	turns      chan struct{}  // taken by those whose chunk is much work
+	permits    chan struct{}  // the semaphore for expensive batches; see permit
 	started    time.Time
 	runID      string
 	lastID     atomic.Int64 // of a client
@@ -88,7 +88,7 @@ func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 		wholeWithin:      wholeWithin,
 		buffers:          buffers.Budget{Max: cfg.MaxBuffers},
 		subscribed:       buffers.Budget{Max: cfg.MaxBuffers / 2},
-		turns:            make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
+		permits:          make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		runID:            hex.EncodeToString(id[:]),
 		listeners:        map[net.Listener]Mode{},
 		conns:            map[int64]*conn{},
@@ -322,20 +322,21 @@ func (b *backoff) next(now time.Time) (d time.Duration, say bool) {
 	return b.delay, say
 }
 
-// turn is a connection's place in a semaphore for expensive batches. A batch that has produced much
+// permit is a connection's place in a semaphore for expensive batches. A batch that has produced much
 // output, or run many slow commands, continues only while it has a place, and there are places for
 // half of the processors. Otherwise a few dozen such clients would keep all processors busy, and a
 // client with one command would wait until each had had its time slice.
-type turn struct{ of *Server }
+type permit struct{ of *Server }
 
-func (t *turn) begin(s *Server) {
-	s.turns <- struct{}{}
-	t.of = s
+func (p *permit) acquire(s *Server) {
+	s.permits <- struct{}{}
+	p.of = s
 }
 
-func (t *turn) end() {
-	if t.of != nil {
-		<-t.of.turns
-		t.of = nil
+// release does nothing if the permit is not held.
+func (p *permit) release() {
+	if p.of != nil {
+		<-p.of.permits
+		p.of = nil
 	}
 }

@@ -25,24 +25,24 @@ var (
 	errGuessing = errors.New("too many clients fail to authenticate")
 )
 
-// client is one connection's session: what its commands may change about it, and
-// the execution of commands. It knows nothing of sockets.
+// client is the session of one connection. It runs the commands, and holds the state that they
+// change, such as the user and the database. It does not use the socket itself.
 type client struct {
 	srv *Server
-	out io.Writer // takes the replies of a chunk, in one write mostly
-	s   *scratch  // present while a chunk is worked on
+	out io.Writer // receives the replies, usually in one write for each batch
+	s   *scratch  // the buffers of the current batch; nil between batches
 
 	mode        Mode
 	front       *front // nil unless it is behind limitd proxy --cluster
 	id          int64
 	addr, laddr string
-	ip          netip.Addr // of the client; not valid: not an address
+	ip          netip.Addr // of the client; invalid if it has none, as on a Unix socket
 	since       time.Time
 
 	// Written by the connection's goroutine, read by CLIENT LIST of others.
 	proto   atomic.Uint32             // 2 or 3
 	db      atomic.Uint32             // namespace, 0 to 15
-	used    atomic.Int64              // when its last chunk was answered, ns since the start of the server
+	used    atomic.Int64              // when its last batch was answered, ns since the start of the server
 	command atomic.Pointer[command]   // the latest
 	who     atomic.Pointer[User]      // nil: not logged in
 	tracks  atomic.Bool               // CLIENT TRACKING is on
@@ -51,20 +51,22 @@ type client struct {
 	link    atomic.Pointer[proxyLink] // set if the sessions of a proxy share this connection
 	guest   atomic.Pointer[guest]     // set while it acts for one such session
 	mu      sync.Mutex
-	name    string // under mu, as the next two
+	name    string // guarded by mu, like libName and libVer
 	libName string
 	libVer  string
 
-	free     bool // nothing is forbidden to its user
-	mute     bool // CLIENT REPLY OFF
-	skipNext bool // CLIENT REPLY SKIP: the next reply
-	skip     bool // this reply
-	aloud    bool // this reply is a message: it is not muted although others are
-	slow     int  // commands of this chunk, since the last flush, that are not cheap
-	carried  int  // bytes that this chunk forwards besides its input: queued commands and key patterns
-	patterns int  // bytes of its user's key patterns, which are forwarded with each data command
-	turn     turn
-	quit     error
+	unrestricted bool // its user may run every command on every key, so no rights are checked
+	patterns     int  // bytes of its user's key patterns, which are forwarded with each data command
+
+	mute       bool // CLIENT REPLY OFF is in effect
+	skipNext   bool // CLIENT REPLY SKIP applies to the next command
+	skip       bool // CLIENT REPLY SKIP applies to the current command
+	ignoreMute bool // the current reply is sent despite those, as the confirmation of SUBSCRIBE is
+
+	slowCommands int    // commands since the last flush that have read state or the cluster; see slowMax
+	extraBytes   int    // what this batch forwards besides its input: queued commands and key patterns
+	permit       permit // is held while an expensive batch runs
+	quit         error  // why the connection ends after this batch; nil: it stays open
 
 	watch  func(gone chan<- struct{}) (stop func()) // see watchClose; may be nil
 	hangUp func() error                             // closes the connection, from any goroutine; may be nil
@@ -82,8 +84,8 @@ type client struct {
 	backup *service.Backup // of RL.SNAPSHOT OPEN
 	upload service.Upload  // of RL.SNAPSHOT WRITE
 
-	tag   uint64   // RL.TRACE: of the next call
-	last  *command // of the latest lookup
+	tag   uint64   // that RL.TRACE has set for the next call
+	last  *command // the result of the latest lookup, which the next one tries first
 	stats tally
 }
 
@@ -119,15 +121,15 @@ func (c *client) reset() {
 // commands. An error ends the connection, but the commands before it have been answered.
 func (c *client) answer(b []byte) (n int, more bool, err error) {
 	c.stats.began = time.Since(c.srv.started)
-	c.slow, c.carried = 0, 0
+	c.slowCommands, c.extraBytes = 0, 0
 	c.batch.loneExec = wire.IsLoneExec(b)
-	defer c.turn.end()
+	defer c.permit.release()
 	for count := 0; c.quit == nil; count++ {
-		more = count == c.srv.cfg.MaxPipeline || n+c.carried > chunkSize
+		more = count == c.srv.cfg.MaxPipeline || n+c.extraBytes > chunkSize
 		if more {
 			break
 		}
-		if taken := c.again(b[n:]); taken > 0 {
+		if taken := c.execRepeat(b[n:]); taken > 0 {
 			n += taken
 			continue
 		}
@@ -142,7 +144,7 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 		}
 		if err != nil {
 			c.settle()
-			c.stop(nil)
+			c.switchStats(nil)
 			c.reply(redcon.AppendError(c.s.out, "ERR "+err.Error()))
 			c.quit = err
 			break
@@ -158,16 +160,16 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 			c.runParts(args)
 		} else {
 			c.exec(args)
-			c.remember(b[n-taken:n], args)
+			c.rememberRepeat(b[n-taken:n], args)
 		}
-		if len(c.s.out)+len(c.s.literals) > min(flushSize, c.srv.cfg.OutputBuffer) || c.slow > slowMax {
+		if len(c.s.out)+len(c.s.literals) > min(flushSize, c.srv.cfg.OutputBuffer) || c.slowCommands > slowMax {
 			c.settle()
-			c.turn.end()
+			c.permit.release()
 			if c.flush() != nil {
 				break
 			}
-			c.turn.begin(c.srv)
-			c.slow = 0
+			c.permit.acquire(c.srv)
+			c.slowCommands = 0
 		}
 	}
 	if c.quit == wire.ErrHTTP {
@@ -178,7 +180,7 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 	c.batch.unread = len(b) - n
 	c.settle()
 	c.batch.end()
-	c.turn.end()
+	c.permit.release()
 	c.flush()
 	return n, more, c.quit
 }
@@ -199,7 +201,7 @@ func (c *client) exec(args [][]byte) {
 		return
 	}
 	if cmd != c.stats.command {
-		c.stop(cmd)
+		c.switchStats(cmd)
 		c.command.Store(cmd)
 	}
 	c.stats.calls++
@@ -208,7 +210,7 @@ func (c *client) exec(args [][]byte) {
 		c.reject(cmd, cmd.usageError())
 	case len(args) > maxLocalArgs && cmd.ask == nil && !cmd.pubsub && cmd.name != "watch":
 		c.reject(cmd, fmt.Sprintf("ERR '%s' command takes at most %d arguments", cmd.name, maxLocalArgs))
-	case !c.free && c.refused(cmd, args):
+	case !c.unrestricted && c.refused(cmd, args):
 	case c.subs.only && !cmd.pubsub && c.p() == 2:
 		c.reject(cmd, errSubscribed(cmd.name))
 	case c.proxied.running && c.turnsAway(cmd):
@@ -222,7 +224,7 @@ func (c *client) exec(args [][]byte) {
 	default:
 		// Gathered calls run as the user who sent them, so they go before a change of user.
 		if cmd.settles || cmd.noAuth && !c.srv.svc.Users.Open() {
-			c.slow++
+			c.slowCommands++
 			c.settle()
 		}
 		c.reply(cmd.run(c, c.begin(), args))
@@ -232,8 +234,8 @@ func (c *client) exec(args [][]byte) {
 	}
 }
 
-// stop records the previous command's statistics, and starts counting for cmd, which may be nil.
-func (c *client) stop(cmd *command) {
+// switchStats records the previous command's statistics, and starts counting for cmd, which may be nil.
+func (c *client) switchStats(cmd *command) {
 	c.countCalls()
 	c.stats.command = cmd
 }
@@ -243,7 +245,7 @@ func (c *client) lookup(args [][]byte) *command {
 	cmd := c.last
 	if name := args[0]; cmd == nil || string(name) != cmd.upper && !wire.Is(name, cmd.name) {
 		if cmd = c.srv.table.findIn(c.mode, name); cmd == nil {
-			c.stop(nil)
+			c.switchStats(nil)
 			if wire.Is(name, "post") || wire.Is(name, "host:") {
 				c.quit = wire.ErrHTTP
 			} else if text := unsupported[wire.Lowered(name[:min(len(name), maxCommand)])]; text != "" {
@@ -261,7 +263,7 @@ func (c *client) lookup(args [][]byte) *command {
 	if sub := cmd.find(args[1]); sub != nil {
 		return sub
 	}
-	c.stop(nil)
+	c.switchStats(nil)
 	for _, l := range cmd.later {
 		if wire.Is(args[1], l) {
 			c.fail(fmt.Sprintf("ERR %s %s is not supported by this version of limitd", cmd.upper, syntax.Quoted(args[1])))

@@ -32,7 +32,7 @@ func (c *client) userName() string {
 // become makes the client somebody, or with nil nobody.
 func (c *client) become(u *User) {
 	c.who.Store(u)
-	c.free = u != nil && u.Unrestricted()
+	c.unrestricted = u != nil && u.Unrestricted()
 	c.patterns = 0
 	for i := 0; u != nil && i < len(u.Keys); i++ {
 		c.patterns += 2 + len(u.Keys[i])
@@ -160,7 +160,7 @@ func (c *client) login(name, password []byte) *User {
 	u := c.srv.svc.Users.Authenticate(name, password)
 	if u == nil && !c.srv.svc.Users.Open() {
 		c.settle()
-		c.turn.end()
+		c.permit.release()
 		c.announceWait()
 		if c.flush() == nil && !c.srv.svc.Users.Failures.Wait(c.ip) {
 			c.quit = errGuessing

@@ -73,7 +73,7 @@ func (b *builder) put(name, value []byte, crc uint32) error {
 	b.lastName = append(b.lastName[:0], name...)
 	b.meta.add(crc)
 	b.tree.Put(name, value)
-	if len(b.tree.Out) < b.s.steps.writeEvery {
+	if len(b.tree.Pages) < b.s.steps.writeEvery {
 		return nil
 	}
 	return b.flush()
@@ -81,10 +81,10 @@ func (b *builder) put(name, value []byte, crc uint32) error {
 
 // flush writes the finished pages, and syncs the file if that is due.
 func (b *builder) flush() error {
-	n, err := b.f.WriteAt(b.tree.Out, b.offset)
+	n, err := b.f.WriteAt(b.tree.Pages, b.offset)
 	b.offset += int64(n)
 	b.unsynced += n
-	b.tree.Out = b.tree.Out[:0]
+	b.tree.Pages = b.tree.Pages[:0]
 	Failpoint(b.point + ".batch")
 	if err == nil && b.unsynced >= b.s.steps.syncEvery {
 		b.unsynced = 0
@@ -97,7 +97,7 @@ func (b *builder) flush() error {
 
 // finish writes the remaining pages and bbolt's meta pages. They are not durable until sync.
 func (b *builder) finish() error {
-	metaPages := b.tree.End(bucketLocal, bucketMeta, bucketRecords)
+	metaPages := b.tree.Finish(bucketLocal, bucketMeta, bucketRecords)
 	if err := b.flush(); err != nil {
 		return err
 	}

@@ -7,80 +7,80 @@ import (
 	"time"
 )
 
-// Awake is for how long this process has run, by its own steps. A stretch in
-// which nothing ran here, because the machine slept or the process was stopped,
-// is one step of half a heartbeat timeout, however long it was on the boot clock.
-// What a watchdog gives so much time is given it in this time: when a process goes
-// on after a pause, nothing has had a chance to happen yet.
+// Awake measures how long this process has been running, without the pauses in which it was stopped
+// or its machine was suspended. Watchdogs and timeouts use it. By the boot clock they would all expire
+// at the end of a pause, before the work that they wait for has had a chance to run.
 //
-// It also tells of the pause itself: what arrived meanwhile lay in the kernel for
-// an unknown time.
+// A goroutine ticks several times in each heartbeat timeout. A gap between two ticks of more than half
+// that timeout is a pause, and counts as only that half.
+//
+// Awake also reports recent pauses, because a message that is read after one may be of any age.
 type Awake struct {
-	clock Clock
-	Every time.Duration // between two steps
-	pause int64         // ns: a longer time without a step is a pause, and counts as so much
+	clock        Clock
+	TickInterval time.Duration
+	maxGap       int64 // ns; a longer gap between two ticks is a pause
 
-	ran     atomic.Int64 // ns
-	stepped atomic.Int64 // boot clock of the newest step
-	resumed atomic.Int64 // boot clock of the end of the newest pause
+	elapsed  atomic.Int64 // the running time, in ns
+	lastTick atomic.Int64 // on the boot clock
+	resumed  atomic.Int64 // when the last pause ended, on the boot clock
 }
 
-// StepEvery is the longest interval between two steps.
-const StepEvery = 100 * time.Millisecond
+// MaxTickInterval is the longest interval between two ticks.
+const MaxTickInterval = 100 * time.Millisecond
 
-// NewAwake returns an Awake that treats half a heartbeat timeout without a step as a pause.
+// NewAwake returns an Awake that treats half a heartbeat timeout without a tick as a pause.
 func NewAwake(c Clock, heartbeat time.Duration) *Awake {
-	a := &Awake{clock: c, Every: min(StepEvery, heartbeat/10), pause: int64(heartbeat / 2)}
-	a.stepped.Store(c.Boot())
+	a := &Awake{clock: c, TickInterval: min(MaxTickInterval, heartbeat/10), maxGap: int64(heartbeat / 2)}
+	a.lastTick.Store(c.Boot())
 	a.resumed.Store(math.MinInt64)
 	return a
 }
 
-// Run steps until stop.
+// Run ticks until stop is closed.
 func (a *Awake) Run(stop <-chan struct{}) {
-	t := time.NewTicker(a.Every)
+	t := time.NewTicker(a.TickInterval)
 	defer t.Stop()
 	for {
 		select {
 		case <-stop:
 			return
 		case <-t.C:
-			a.step()
+			a.tick()
 		}
 	}
 }
 
-// step is one step; one goroutine takes them.
-func (a *Awake) step() {
+// tick adds the time since the last tick. Only one goroutine may call it.
+func (a *Awake) tick() {
 	now := a.clock.Boot()
-	since := now - a.stepped.Load()
-	if since > a.pause {
+	gap := now - a.lastTick.Load()
+	if gap > a.maxGap {
 		a.resumed.Store(now)
 	}
-	a.Advance(time.Duration(min(since, a.pause)))
-	a.stepped.Store(now) // last: who finds a new step finds the pause before it
+	a.Advance(time.Duration(min(gap, a.maxGap)))
+	a.lastTick.Store(now) // last, so that a reader who sees this tick also sees the pause
 }
 
-// Ran returns the running time in nanoseconds.
-func (a *Awake) Ran() int64 { return a.ran.Load() }
+// Elapsed returns the running time in nanoseconds.
+func (a *Awake) Elapsed() int64 { return a.elapsed.Load() }
 
 // Advance adds d to the running time.
-func (a *Awake) Advance(d time.Duration) { a.ran.Add(int64(d)) }
+func (a *Awake) Advance(d time.Duration) { a.elapsed.Add(int64(d)) }
 
-// Paused says whether a pause of this process ended less than so much (ns) before
-// boot, or has ended and no step has noticed yet.
-func (a *Awake) Paused(boot, within int64) bool {
-	return boot-a.stepped.Load() > a.pause || a.resumed.Load() > boot-within
+// PausedWithin reports whether a pause has ended in the window of ns before the boot time now.
+// That includes a pause that no tick has noticed yet.
+func (a *Awake) PausedWithin(now, window int64) bool {
+	return now-a.lastTick.Load() > a.maxGap || a.resumed.Load() > now-window
 }
 
-// Timeout is a context that ends when this process has run for so long.
+// Timeout returns a context that ends after d of running time.
 func (a *Awake) Timeout(d time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
-	end := a.ran.Load() + int64(d)
+	end := a.elapsed.Load() + int64(d)
 	go func() {
-		t := time.NewTicker(a.Every)
+		t := time.NewTicker(a.TickInterval)
 		defer t.Stop()
-		for a.ran.Load() < end {
+		for a.elapsed.Load() < end {
 			select {
 			case <-ctx.Done():
 				return
@@ -92,17 +92,17 @@ func (a *Awake) Timeout(d time.Duration) (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// Lasting tells for how long a thing has been what it is, in time in which this
-// process ran.
-type Lasting[T comparable] struct {
+// Unchanged measures for how much running time a value has stayed the same.
+type Unchanged[T comparable] struct {
 	Value T
-	Since int64
+	Since int64 // [Awake.Elapsed] when Value was first observed
 }
 
-// Observe takes down what the thing is now, and how long this process has run.
-func (l *Lasting[T]) Observe(is T, ran int64) time.Duration {
-	if is != l.Value {
-		l.Value, l.Since = is, ran
+// Observe records the value at the running time elapsed, and returns how long it has been unchanged.
+func (u *Unchanged[T]) Observe(value T, elapsed int64) time.Duration {
+	if value != u.Value {
+		u.Value = value
+		u.Since = elapsed
 	}
-	return time.Duration(ran - l.Since)
+	return time.Duration(elapsed - u.Since)
 }

@@ -10,36 +10,36 @@ func TestPauseCountsAsOneStep(t *testing.T) {
 	const heartbeat = time.Second
 	a := NewAwake(clock, heartbeat)
 	for range 10 {
-		clock.boot += int64(StepEvery)
-		a.step()
+		clock.boot += int64(MaxTickInterval)
+		a.tick()
 	}
-	if got := time.Duration(a.ran.Load()); got != 10*StepEvery {
-		t.Errorf("it ran for %s, want %s", got, 10*StepEvery)
+	if got := time.Duration(a.elapsed.Load()); got != 10*MaxTickInterval {
+		t.Errorf("it ran for %s, want %s", got, 10*MaxTickInterval)
 	}
-	if a.Paused(clock.boot, int64(heartbeat)) {
+	if a.PausedWithin(clock.boot, int64(heartbeat)) {
 		t.Error("nothing was paused")
 	}
 	clock.boot += int64(time.Hour)
-	if !a.Paused(clock.boot, int64(heartbeat)) {
+	if !a.PausedWithin(clock.boot, int64(heartbeat)) {
 		t.Error("a pause is not noticed before the next step")
 	}
-	a.step()
-	if got := time.Duration(a.ran.Load()); got != 10*StepEvery+heartbeat/2 {
+	a.tick()
+	if got := time.Duration(a.elapsed.Load()); got != 10*MaxTickInterval+heartbeat/2 {
 		t.Errorf("with a pause of an hour it ran for %s", got)
 	}
 	clock.boot += int64(heartbeat) - 1
-	a.stepped.Store(clock.boot)
-	if !a.Paused(clock.boot, int64(heartbeat)) {
+	a.lastTick.Store(clock.boot)
+	if !a.PausedWithin(clock.boot, int64(heartbeat)) {
 		t.Error("just under a heartbeat timeout after the pause it is over")
 	}
 	clock.boot++
-	if a.Paused(clock.boot, int64(heartbeat)) {
+	if a.PausedWithin(clock.boot, int64(heartbeat)) {
 		t.Error("a heartbeat timeout after the pause it is not over")
 	}
 }
 
 func TestWhatChangesDoesNotLast(t *testing.T) {
-	var l Lasting[string]
+	var l Unchanged[string]
 	for _, tc := range []struct {
 		is   string
 		ran  int64
@@ -58,13 +58,13 @@ func TestTimeoutEndsByTimeInWhichTheProcessRan(t *testing.T) {
 	ctx, cancel := a.Timeout(3 * heartbeat / 4)
 	defer cancel()
 	clock.boot += int64(time.Hour)
-	a.step()
-	time.Sleep(3 * a.Every)
+	a.tick()
+	time.Sleep(3 * a.TickInterval)
 	if ctx.Err() != nil {
 		t.Error("a pause of an hour ended a timeout of less than a heartbeat timeout")
 	}
 	clock.boot += int64(time.Hour)
-	a.step()
+	a.tick()
 	select {
 	case <-ctx.Done():
 	case <-time.After(30 * time.Second):

@@ -30,7 +30,7 @@ func NewMonitor(d *Detector, tr *leadership.Transfers) *Monitor {
 
 // Watch notices when calls have no leader, or a slow one. It never waits for the disk.
 func (m *Monitor) Watch() {
-	for range m.Life.Ticks(clock.StepEvery) {
+	for range m.Life.Ticks(clock.MaxTickInterval) {
 		m.outage.check()
 		m.slow.check()
 	}

@@ -32,7 +32,7 @@ func (m *Monitor) Leaderless() time.Duration {
 	if began == nil || m.outage.hasLeader() { // the end of an outage does not wait for a check
 		return 0
 	}
-	return time.Duration(m.Awake.Ran() - *began)
+	return time.Duration(m.Awake.Elapsed() - *began)
 }
 
 func (o *outage) check() {
@@ -45,7 +45,7 @@ func (o *outage) check() {
 	if o.hasLeader() {
 		o.began.Store(nil)
 	} else if o.began.Load() == nil {
-		o.began.Store(new(o.Awake.Ran() - int64(o.noticedLate(quiet))))
+		o.began.Store(new(o.Awake.Elapsed() - int64(o.noticedLate(quiet))))
 	}
 }
 

@@ -42,7 +42,7 @@ func (tr *Transfers) CheckOrder(req *raft.TimeoutNowRequest) error {
 		return errLateOrder
 	}
 	// The sender has given up on an order that lay in the kernel while this process hung.
-	if tr.Awake.Paused(tr.Clock.Boot(), int64(tr.Cfg.Heartbeat/4)) {
+	if tr.Awake.PausedWithin(tr.Clock.Boot(), int64(tr.Cfg.Heartbeat/4)) {
 		return errLateOrder
 	}
 	return nil

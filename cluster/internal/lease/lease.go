@@ -118,7 +118,7 @@ func (rl *Lease) Heard(req *raft.AppendEntriesRequest) {
 		earlier := rl.arrivals.before(word, boot-int64(rl.Cfg.Heartbeat))
 		rl.time.Observe(req, clustertime.Commit{Index: earlier.commit, SentAfter: earlier.boot}, boot)
 	}
-	if !rl.Awake.Paused(boot, int64(rl.Cfg.Heartbeat)) && rl.replica.Logs.Term.Covers(req.Term, req.LeaderCommitIndex) &&
+	if !rl.Awake.PausedWithin(boot, int64(rl.Cfg.Heartbeat)) && rl.replica.Logs.Term.Covers(req.Term, req.LeaderCommitIndex) &&
 		!rl.peers.Port.FirstRequest(string(req.RPCHeader.ID)) {
 		rl.arrivals.push(word, rl.replica.HasApplied)
 	}

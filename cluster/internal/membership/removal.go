@@ -32,10 +32,10 @@ type removal struct {
 	mu  sync.Mutex
 	why error
 
-	judging  sync.Mutex          // guards the next three: one judgement at a time
-	unlisted clock.Lasting[bool] // this node is joining, and the current configuration lacks it
-	unknown  clock.Lasting[bool] // no peer that answers lists this node
-	doubted  bool                // the warning about that was logged
+	judging  sync.Mutex            // guards the next three: one judgement at a time
+	unlisted clock.Unchanged[bool] // this node is joining, and the current configuration lacks it
+	unknown  clock.Unchanged[bool] // no peer that answers lists this node
+	doubted  bool                  // the warning about that was logged
 
 	warned string // the peer address that was warned of; followMembership's
 }
@@ -148,7 +148,7 @@ func (ms *Manager) JudgeMembership(answers []peerview.Answer) {
 	if h.listed != nil {
 		ms.noteTold(h.listed)
 	}
-	at, ran := ms.lease.LastHeard(), ms.Awake.Ran()
+	at, ran := ms.lease.LastHeard(), ms.Awake.Elapsed()
 	alone := !h.known && !ms.lead.Leading() && (at == 0 || ms.Clock.Boot()-at >= int64(RemovedAfter))
 	unlisted, unknown := alone && h.unlisted != "", alone && h.doubt != ""
 	if unlisted || !alone { // a poll without answers does not restart the wait

@@ -5,151 +5,165 @@ import (
 	"hash/fnv"
 )
 
-// Builder makes the pages of a bbolt file that has its records from the beginning, in name order, each page once and the leaves before what
-// branches to them. check.go describes the layout. bbolt's own transactions take some five times as long for that, and leave the collector
-// some 500 bytes for each record (BenchmarkRebuild100kOf1M, before and after).
+// Builder bulk-loads a new bbolt file from records in ascending order. bbolt's own transactions take about
+// five times as long, and leave about 500 bytes of garbage for each record (BenchmarkRebuild100kOf1M).
+//
+// It builds the B+tree from the bottom up, and keeps one open page on each level. When a page is full, it
+// is encoded, and its first key is added to the level above. So each page is written once, and before
+// its parent. check.go describes the layout.
 type Builder struct {
+	// Pages has the encoded pages. The caller may write and truncate it at any time.
+	Pages []byte
+
 	pageSize int
-	fill     int     // a page is full at so many bytes; a single record may take more, and further pages
-	next     uint64  // the page that comes next
-	Out      []byte  // pages that are made and not yet written
-	levels   []*node // the pages that grow: the last leaf, the last branch to leaves, and so on
+	fill     int         // the bytes at which a page is full; a single larger record overflows into further pages
+	nextID   uint64      // of the next page
+	levels   []*openPage // level 0 is a leaf, and the others are branches
 }
 
-// node is a page that grows.
-type node struct {
+// openPage is a page that can still take elements.
+type openPage struct {
 	elements []element
 	data     []byte // their keys and values
 }
 
+// element is a record in a leaf, or the pointer to a child in a branch.
 type element struct {
-	key, value int    // lengths
-	ref        uint64 // flags in a leaf, the page in a branch
+	keyLen, valueLen int
+	flags            uint32 // only in a leaf
+	child            uint64 // only in a branch: the ID of a page
 }
 
 // NewBuilder returns a Builder that fills each page to fill bytes.
 func NewBuilder(pageSize, fill int) *Builder {
-	return &Builder{pageSize: pageSize, fill: fill, next: 2}
+	return &Builder{pageSize: pageSize, fill: fill, nextID: 2} // after the meta pages
 }
 
-// Put adds a record. Names must ascend.
-func (t *Builder) Put(name, value []byte) { t.add(0, element{len(name), len(value), 0}, name, value) }
-
-func (t *Builder) add(level int, e element, key, value []byte) {
-	if level == len(t.levels) {
-		t.levels = append(t.levels, &node{})
-	}
-	n := t.levels[level]
-	if full := n.size()+ElementSize+len(key)+len(value) > t.fill; level == 0 && full && len(n.elements) > 0 {
-		t.cut(level, 0)
-	} else if level > 0 && full && len(n.elements) > 2 {
-		t.cut(level, 1) // a branch to one page only is none, so the next gets one more
-	}
-	n.elements = append(n.elements, e)
-	n.data = append(append(n.data, key...), value...)
+// Put adds a record. Keys must ascend.
+func (b *Builder) Put(key, value []byte) {
+	b.add(0, element{keyLen: len(key), valueLen: len(value)}, key, value)
 }
 
-// cut makes the page of a level, of all but the last elements, which stay for the next one.
-func (t *Builder) cut(level, stay int) {
-	n := t.levels[level]
-	count, size := len(n.elements)-stay, len(n.data)
-	for _, e := range n.elements[count:] {
-		size -= e.key + e.value
+// add appends an element to the open page of a level, after it has closed a full one.
+func (b *Builder) add(level int, e element, key, value []byte) {
+	if level == len(b.levels) {
+		b.levels = append(b.levels, &openPage{})
 	}
-	id := t.page(kind(level), n.elements[:count], n.data[:size])
-	first := n.data[:n.elements[0].key]
-	t.add(level+1, element{key: len(first), ref: id}, first, nil)
-	n.elements = append(n.elements[:0], n.elements[count:]...)
-	n.data = append(n.data[:0], n.data[size:]...)
+	p := b.levels[level]
+	switch {
+	case p.size()+ElementSize+len(key)+len(value) <= b.fill:
+	case level == 0 && len(p.elements) > 0:
+		b.closePage(level, 0)
+	case level > 0 && len(p.elements) > 2:
+		b.closePage(level, 1) // a branch needs two children, and e may be the last
+	}
+	p.elements = append(p.elements, e)
+	p.data = append(append(p.data, key...), value...)
 }
 
-func kind(level int) uint16 {
+// closePage encodes the open page of a level, and adds it to its parent. The last carry elements
+// move to the level's next page instead.
+func (b *Builder) closePage(level, carry int) {
+	p := b.levels[level]
+	count, size := len(p.elements)-carry, len(p.data)
+	for _, e := range p.elements[count:] {
+		size -= e.keyLen + e.valueLen
+	}
+	id := b.encodePage(pageKind(level), p.elements[:count], p.data[:size])
+	firstKey := p.data[:p.elements[0].keyLen]
+	b.add(level+1, element{keyLen: len(firstKey), child: id}, firstKey, nil)
+	p.elements = append(p.elements[:0], p.elements[count:]...)
+	p.data = append(p.data[:0], p.data[size:]...)
+}
+
+func pageKind(level int) uint16 {
 	if level == 0 {
 		return boltLeaf
 	}
 	return boltBranch
 }
 
-func (n *node) size() int { return boltPageHeader + ElementSize*len(n.elements) + len(n.data) }
+func (p *openPage) size() int { return boltPageHeader + ElementSize*len(p.elements) + len(p.data) }
 
-// page makes a page, with those that it overflows to, and returns its number.
-func (t *Builder) page(kind uint16, elements []element, data []byte) (id uint64) {
+// encodePage appends a page and its overflow pages to b.Pages, and returns its ID.
+func (b *Builder) encodePage(kind uint16, elements []element, data []byte) (id uint64) {
 	size := boltPageHeader + ElementSize*len(elements) + len(data)
-	pages := (size + t.pageSize - 1) / t.pageSize
-	id = t.next
-	t.next += uint64(pages)
-	t.Out = appendPage(t.Out, id, kind, pages, elements, data)
-	t.Out = append(t.Out, make([]byte, pages*t.pageSize-size)...)
+	pages := (size + b.pageSize - 1) / b.pageSize
+	id = b.nextID
+	b.nextID += uint64(pages)
+	b.Pages = appendPage(b.Pages, id, kind, pages, elements, data)
+	b.Pages = append(b.Pages, make([]byte, pages*b.pageSize-size)...)
 	return id
 }
 
+// appendPage appends the header, the elements and the data of a page, without padding.
 func appendPage(b []byte, id uint64, kind uint16, pages int, elements []element, data []byte) []byte {
 	ne := binary.NativeEndian
 	b = ne.AppendUint64(b, id)
 	b = ne.AppendUint16(b, kind)
 	b = ne.AppendUint16(b, uint16(len(elements)))
 	b = ne.AppendUint32(b, uint32(pages-1))
-	pos := ElementSize * len(elements) // from an element to its key
+	pos := ElementSize * len(elements) // the offset of a key from its element
 	for _, e := range elements {
 		if kind == boltBranch {
 			b = ne.AppendUint32(b, uint32(pos))
-			b = ne.AppendUint32(b, uint32(e.key))
-			b = ne.AppendUint64(b, e.ref)
+			b = ne.AppendUint32(b, uint32(e.keyLen))
+			b = ne.AppendUint64(b, e.child)
 		} else {
-			b = ne.AppendUint32(b, uint32(e.ref))
+			b = ne.AppendUint32(b, e.flags)
 			b = ne.AppendUint32(b, uint32(pos))
-			b = ne.AppendUint32(b, uint32(e.key))
-			b = ne.AppendUint32(b, uint32(e.value))
+			b = ne.AppendUint32(b, uint32(e.keyLen))
+			b = ne.AppendUint32(b, uint32(e.valueLen))
 		}
-		pos += e.key + e.value - ElementSize
+		pos += e.keyLen + e.valueLen - ElementSize
 	}
 	return append(b, data...)
 }
 
-// End finishes the file with the named buckets, in ascending order. The last holds the records
-// and the others are empty. It returns the two meta pages, which precede Out in the file.
-func (t *Builder) End(names ...[]byte) (metas []byte) {
-	var records uint64
-	if len(t.levels) == 0 {
-		records = t.page(boltLeaf, nil, nil)
+// Finish completes the file with the named buckets, in ascending order. The last holds the records
+// and the others are empty. It returns the two meta pages, which precede all others in the file.
+func (b *Builder) Finish(names ...[]byte) (metas []byte) {
+	var records uint64 // the ID of their tree's root
+	if len(b.levels) == 0 {
+		records = b.encodePage(boltLeaf, nil, nil)
 	}
-	for level := 0; level < len(t.levels); level++ {
-		if level+1 < len(t.levels) {
-			t.cut(level, 0)
+	for level := 0; level < len(b.levels); level++ {
+		if level+1 < len(b.levels) {
+			b.closePage(level, 0)
 			continue
 		}
-		top := t.levels[level]
-		records = t.page(kind(level), top.elements, top.data)
+		top := b.levels[level]
+		records = b.encodePage(pageKind(level), top.elements, top.data)
 	}
-	free := t.page(boltFreelist, nil, nil)
+	freelist := b.encodePage(boltFreelist, nil, nil)
 
 	ne := binary.NativeEndian
-	empty := appendPage(make([]byte, boltBucketLen), 0, boltLeaf, 1, nil, nil) // a bucket that is a page within the value
-	var root node
+	empty := appendPage(make([]byte, boltBucketLen), 0, boltLeaf, 1, nil, nil) // an inline bucket, whose only page is part of its value
+	var root openPage
 	for i, name := range names {
 		value := empty
 		if i == len(names)-1 {
 			value = ne.AppendUint64(ne.AppendUint64(nil, records), 0)
 		}
-		root.elements = append(root.elements, element{len(name), len(value), boltBucket})
+		root.elements = append(root.elements, element{keyLen: len(name), valueLen: len(value), flags: boltBucket})
 		root.data = append(append(root.data, name...), value...)
 	}
-	buckets := t.page(boltLeaf, root.elements, root.data)
+	buckets := b.encodePage(boltLeaf, root.elements, root.data)
 
-	for id := range uint64(2) { // two alike
+	for id := range uint64(2) { // both meta pages describe the same tree
 		page := appendPage(nil, id, boltMeta, 1, nil, nil)
 		m := ne.AppendUint32(nil, boltMagic)
 		m = ne.AppendUint32(m, boltVersion)
-		m = ne.AppendUint32(m, uint32(t.pageSize))
+		m = ne.AppendUint32(m, uint32(b.pageSize))
 		m = ne.AppendUint32(m, 0)
-		for _, x := range []uint64{buckets, 0, free, t.next, id} { // root, sequence, list of free pages, high water, transaction
+		for _, x := range []uint64{buckets, 0, freelist, b.nextID, id} { // root, sequence, freelist, high-water mark, transaction ID
 			m = ne.AppendUint64(m, x)
 		}
 		sum := fnv.New64a()
 		sum.Write(m)
 		m = ne.AppendUint64(m, sum.Sum64())
 		page = append(page, m...)
-		metas = append(append(metas, page...), make([]byte, t.pageSize-len(page))...)
+		metas = append(append(metas, page...), make([]byte, b.pageSize-len(page))...)
 	}
 	return metas
 }

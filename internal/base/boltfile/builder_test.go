@@ -17,9 +17,9 @@ func TestEveryBranchHasTwoChildren(t *testing.T) {
 		for i := range n {
 			tr.Put(fmt.Appendf(nil, "%08d", i), []byte("v"))
 		}
-		tr.End([]byte("records"))
-		for at := 0; at < len(tr.Out); at += 512 {
-			if flags, count := binary.NativeEndian.Uint16(tr.Out[at+8:]), binary.NativeEndian.Uint16(tr.Out[at+10:]); flags == boltBranch && count < 2 {
+		tr.Finish([]byte("records"))
+		for at := 0; at < len(tr.Pages); at += 512 {
+			if flags, count := binary.NativeEndian.Uint16(tr.Pages[at+8:]), binary.NativeEndian.Uint16(tr.Pages[at+10:]); flags == boltBranch && count < 2 {
 				t.Fatalf("%d records: a branch to %d", n, count)
 			}
 		}
@@ -52,15 +52,15 @@ func TestFormatMatchesBbolt(t *testing.T) {
 			return err
 		}))
 		must(db.Close())
-		metas := b.End([]byte("empty"), name)
-		must(os.WriteFile(ours, append(metas, b.Out...), 0o600))
+		metas := b.Finish([]byte("empty"), name)
+		must(os.WriteFile(ours, append(metas, b.Pages...), 0o600))
 
 		file, err := os.ReadFile(theirs)
 		must(err)
 		if !bytes.HasPrefix(file, metas[:boltPageHeader+16]) {
 			t.Error("the magic, version, page size or flags differ")
 		}
-		if leaf := b.Out[8:pageSize]; records == 20 && !bytes.Contains(file, leaf) {
+		if leaf := b.Pages[8:pageSize]; records == 20 && !bytes.Contains(file, leaf) {
 			t.Error("bbolt writes a different leaf page")
 		}
 		for _, path := range []string{ours, theirs} {
