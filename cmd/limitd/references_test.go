@@ -284,7 +284,9 @@ func (r *reference) metrics() {
 
 // proxyDescriptors scrapes a proxy and a mirror that are never started.
 func proxyDescriptors(t *testing.T) (all []prom.Descriptor) {
-	p, err := proxy.New(proxy.Config{Targets: func() ([]client.Target, error) { return nil, nil }})
+	cfg := proxy.DefaultConfig()
+	cfg.Targets = func() ([]client.Target, error) { return nil, nil }
+	p, err := proxy.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

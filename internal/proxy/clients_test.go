@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/internal/proxy/watch"
 	"limitd/internal/store/script"
-	"limitd/resp"
 )
 
 // outages begin or end an outage.
@@ -23,18 +23,15 @@ var outages = map[string]func(r *rig, down bool){
 func inEachOutage(t *testing.T, test func(r *rig, begin, end func())) {
 	for name, set := range outages {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			r := newSilenceRig(t, func(cfg *Config, node *resp.Config) {
-				shortTimeout(cfg, node)
-				withUsers(cfg, node)
-			})
-			test(r, func() { set(r, true) }, func() {
-				set(r, false)
-				r.eventually("the outage is over", func() bool {
-					c := r.dial(r.addr)
-					defer c.Close()
-					c.send("AUTH secret", "INCR probe")
-					return c.reply() == "+OK" && c.reply()[0] == ':'
+			simulate(t, withUsers, func(t *testing.T, r *rig) {
+				test(r, func() { set(r, true) }, func() {
+					set(r, false)
+					r.eventually("the outage is over", func() bool {
+						c := r.dial(r.addr)
+						defer c.Close()
+						c.send("AUTH secret", "INCR probe")
+						return c.reply() == "+OK" && c.reply()[0] == ':'
+					})
 				})
 			})
 		})
@@ -79,28 +76,27 @@ func TestOnlyALoneExecThatFailsClosesTheConnection(t *testing.T) {
 }
 
 func TestExecKeepsTheConnectionIfTheClientCannotHang(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.dial(r.addr).queueIncr()
-	r.fate.Store(new(func([]byte) fate {
-		r.fate.Store(nil)
-		r.Down.Store(true)
-		return arrives
-	}))
-	c.send("EXEC")
-	r.await("the outage is known", func(v *view) bool { return len(v.led) == 0 })
-	for hello, next := range map[string]string{"PING": "EOF", "HELLO 3": "+PONG", "CLIENT SETINFO LIB-NAME jedis": "+PONG"} {
-		direct := r.dial(r.nodes[1].direct)
-		direct.do(hello, "")
-		direct.queueIncr().do("EXEC", "-")
-		direct.do("PING", next)
-	}
-	r.Down.Store(false)
-	c.expect("* :1")
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr).queueIncr()
+		r.atNextBatch(arrives, func() {
+			r.Down.Store(true)
+		})
+		c.send("EXEC")
+		r.await("the outage is known", func(v *watch.View) bool { return v.InOutage() })
+		for hello, next := range map[string]string{"PING": "EOF", "HELLO 3": "+PONG", "CLIENT SETINFO LIB-NAME jedis": "+PONG"} {
+			direct := r.dial(r.nodes[1].direct)
+			direct.do(hello, "")
+			direct.queueIncr().do("EXEC", "-")
+			direct.do("PING", next)
+		}
+		r.Down.Store(false)
+		c.expect("* :1")
 
-	c.do("WATCH k", "+OK")
-	c.do("INCR k", ":2")
-	c.queueIncr().do("EXEC", "*-1")
-	c.do("PING", "+PONG")
+		c.do("WATCH k", "+OK")
+		c.do("INCR k", ":2")
+		c.queueIncr().do("EXEC", "*-1")
+		c.do("PING", "+PONG")
+	})
 }
 
 func TestHashFromAnOutageWorksAfterIt(t *testing.T) {
@@ -140,16 +136,16 @@ func TestHashFromAnOutageWorksAfterIt(t *testing.T) {
 }
 
 func TestErrorsLetIORedisFinishItsHandshake(t *testing.T) {
-	t.Parallel()
-	r := newSilenceRig(t, shortTimeout)
-	outages["no node"](r, true)
-	c := r.dial(r.addr)
-	for command, want := range map[string]string{"AUTH x": "no password is set", "HELLO 3": "no password is set", "INFO": "NOPERM"} {
-		c.send(command)
-		if got := c.reply(); got[0] != '-' || !strings.Contains(got, want) {
-			t.Errorf("%s: got %q, want an error with %q", command, got, want)
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		outages["no node"](r, true)
+		c := r.dial(r.addr)
+		for command, want := range map[string]string{"AUTH x": "no password is set", "HELLO 3": "no password is set", "INFO": "NOPERM"} {
+			c.send(command)
+			if got := c.reply(); got[0] != '-' || !strings.Contains(got, want) {
+				t.Errorf("%s: got %q, want an error with %q", command, got, want)
+			}
 		}
-	}
+	})
 }
 
 func TestKeptScriptsAreBounded(t *testing.T) {

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"cmp"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -9,31 +8,12 @@ import (
 
 	"limitd/internal/proxy/link"
 	"limitd/internal/proxy/pool"
+	"limitd/internal/proxy/timers"
+	"limitd/internal/proxy/watch"
 )
 
-const (
-	// lastAttempts is the end of the timeout, in which a node must answer even without a leader. It
-	// is twice the time for which a node of 0.6.0 still waits for one.
-	lastAttempts = 400 * time.Millisecond
-
-	// shortestAttempt leaves a node time to answer, because a missed answer costs the connection.
-	shortestAttempt = 60 * time.Millisecond
-
-	// usualDetection is how long the nodes and the proxy take to notice that the leader is dead or silent.
-	usualDetection = 600 * time.Millisecond
-
-	retryPause    = 5 * time.Millisecond
-	retryPauseMax = 50 * time.Millisecond
-
-	// maxWaits bounds how often a command's own wait postpones the deadline, in case it always fails slowly.
-	maxWaits = 8
-
-	// stayFor is how long a session stays with a follower after the leader has refused it.
-	stayFor = 10 * time.Second
-
-	// borrowTimeout is how long a session waits for a connection before it tries another node.
-	borrowTimeout = time.Second
-)
+// maxWaits bounds how often a command's own wait postpones the deadline, in case it always fails slowly.
+const maxWaits = 8
 
 var (
 	errRelay     = errors.New("the connection must be relayed")
@@ -52,7 +32,7 @@ type unsent struct{ error }
 func (e unsent) Unwrap() error { return e.error }
 
 // borrow takes a connection for an attempt with that deadline.
-func borrow(from *pool.Pool[*upstream], deadline time.Time) (*upstream, error) {
+func borrow(from *pool.Pool[*watch.Conn], deadline time.Time) (*watch.Conn, error) {
 	up, err := from.Get(deadline)
 	if err != nil {
 		return nil, unsent{err}
@@ -69,7 +49,7 @@ type delivery struct {
 	deadline  time.Time
 	waits     int           // how often a command's own wait has postponed the deadline
 	waited    time.Duration // in all
-	lastTried *node         // is avoided in the next attempt
+	lastTried *watch.Node   // is avoided in the next attempt
 	mayWait   bool          // a node has said that the batch needs a private connection
 
 	shownToStandIn bool // another shard has seen the batch
@@ -93,23 +73,21 @@ func (d *delivery) notCounting(wait, timeout time.Duration) {
 
 // deliver sends the first commands until a node answers them, and leaves its answer in s.reply.
 func (s *session) deliver() error {
-	now := time.Now()
-	d := delivery{size: s.doubt, deadline: now.Add(s.p.cfg.Timeout), frozenBefore: s.p.nodes.noticeFreeze(now)}
+	d := delivery{size: s.doubt, frozenBefore: s.p.nodes.Frozen(), deadline: time.Now().Add(s.p.cfg.Timeout)}
 	if d.size == 0 {
 		d.size = len(s.in.batch())
 	}
 	d.decidedBefore = s.p.decided.Load()
-	s.refreshIfNeeded()
-	s.overdue.startForBatch(&s.p.nodes.pace)
-	defer s.overdue.stop()
+	s.p.nodes.BeforeBatch()
+	s.overdue.StartForBatch()
+	defer s.overdue.Stop()
 	lastFailures := 0
-	for pause := time.Duration(0); ; pause = min(max(2*pause, retryPause), retryPauseMax) {
-		now = time.Now()
-		v, last, answered := s.awaitLeader(&d, now)
+	for pause := time.Duration(0); ; pause = min(max(2*pause, timers.FirstRetry), timers.LongestRetry) {
+		v, last, answered := s.awaitLeader(&d)
 		if answered {
 			return nil
 		}
-		to, err := s.choose(v, &d, now)
+		to, err := s.choose(v, &d)
 		if err == nil {
 			err = s.attempt(&d, v, to, last)
 		}
@@ -120,23 +98,23 @@ func (s *session) deliver() error {
 			s.p.decided.Add(1)
 		}
 		if err == nil || err == errRelay {
-			s.settleAt(to.node)
+			s.settleAt(to.Node)
 			return err
 		}
 		if err != errRenumber {
-			s.p.nodes.pace.hurryForCall()
+			s.p.nodes.HurryForCall()
 		}
 		if last {
 			lastFailures++
 		}
-		foundLeader := len(v.led) == 0 && len(s.p.nodes.view().led) > 0
-		triedAll := last && !foundLeader && lastFailures >= len(v.led)+len(v.leaderless)
+		foundLeader := v.InOutage() && !s.p.nodes.View().InOutage()
+		triedAll := last && !foundLeader && lastFailures >= v.NodesUp
 		final := isFinal(err)
 		if s.canStayHome(v, to, err) {
-			s.stayUntil = time.Now().Add(stayFor)
+			s.stayUntil = time.Now().Add(timers.StayHome)
 			final = false
 		}
-		d.skipFreezes(s.p.nodes, time.Now())
+		s.skipFreezes(&d)
 		if final || triedAll || time.Until(d.deadline) <= pause {
 			return err
 		}
@@ -153,7 +131,7 @@ func isFinal(err error) bool {
 }
 
 // settleAt notes the node that has answered.
-func (s *session) settleAt(n *node) {
+func (s *session) settleAt(n *watch.Node) {
 	if old := s.home.Swap(n); old != nil && old != n {
 		s.p.stats.moves.Add(1)
 	}
@@ -161,9 +139,9 @@ func (s *session) settleAt(n *node) {
 
 // canStayHome reports whether another node has refused the session while its last one is up. The leader
 // would only save a hop, and it may not have the password that the last node has accepted.
-func (s *session) canStayHome(v *view, tried peer, err error) bool {
+func (s *session) canStayHome(v *watch.View, tried watch.Peer, err error) bool {
 	home := s.home.Load()
-	return notRun(err) && !errors.Is(err, errHungUp) && tried.node != home && indexOf(v.candidates(), home) >= 0
+	return notRun(err) && !errors.Is(err, errHungUp) && tried.Node != home && indexOf(v.Candidates(), home) >= 0
 }
 
 // notRun reports whether an attempt has failed before a node could run the batch.
@@ -178,36 +156,35 @@ func notRun(err error) bool {
 // awaitLeader waits until some node knows a leader, and returns the view. If there is no more time for
 // that, last is set: any node must then answer, with an error or as a policy's on_error says. In an outage
 // that has outlasted the timeout, that happens at once. If a stand-in answers the batch meanwhile, answered is set.
-func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last, answered bool) {
-	for ; ; now = time.Now() {
-		d.skipFreezes(s.p.nodes, now)
-		v = s.p.nodes.view()
+func (s *session) awaitLeader(d *delivery) (v *watch.View, last, answered bool) {
+	for {
+		s.skipFreezes(d)
+		v = s.p.nodes.View()
 		if !s.begun && s.doubt == 0 {
-			v = v.forNewSessions()
+			v = v.ForNewSessions()
 		}
-		until := d.deadline
-		if end := v.outage.Add(s.p.cfg.Timeout); len(v.led) == 0 && end.Before(until) {
-			until = end
+		left := time.Until(s.endOfPatience(d))
+		if v.InOutage() {
+			left = min(left, time.Until(v.ElectingUntil()))
 		}
-		left := s.beforeLastAttempts(until).Sub(now)
 		if left <= 0 && s.sawNoProgress(d) {
-			s.p.nodes.backdateOutage(d.deadline.Add(usualDetection - s.p.cfg.Timeout))
+			s.p.nodes.NoteNoProgress(d.deadline.Add(timers.Detection - s.p.cfg.Timeout))
 		}
 		last = left <= 0
 		if s.mayUseStandIn(v) && (last || !d.shownToStandIn) {
 			answered = s.askStandIn(d, last)
-			left = min(left, standInEvery)
+			left = min(left, timers.LongestRetry)
 		}
 		if answered && last {
 			s.p.stats.timeouts.Add(1)
 		}
-		if len(v.led) > 0 || last || answered {
+		if !v.InOutage() || last || answered {
 			return v, last, answered
 		}
 		select {
-		case <-v.outdated:
+		case <-v.Outdated:
 		case <-time.After(left):
-			s.p.nodes.beat() // so that all of this wait counts, if a freeze follows
+			s.p.nodes.Beat() // so that all of this wait counts, if a freeze follows
 		}
 	}
 }
@@ -217,44 +194,48 @@ func (s *session) sawNoProgress(d *delivery) bool {
 	return !d.mayWait && d.waited == 0 && d.frozen == 0 && s.p.decided.Load() == d.decidedBefore
 }
 
-func (s *session) beforeLastAttempts(deadline time.Time) time.Time {
-	return deadline.Add(-min(lastAttempts, s.p.cfg.Timeout/2))
+func (s *session) endOfPatience(d *delivery) time.Time {
+	return d.deadline.Add(timers.Patience(s.p.cfg.Timeout) - s.p.cfg.Timeout)
 }
 
-// candidates returns the nodes that can answer best.
-func (v *view) candidates() []peer {
-	if len(v.led) > 0 {
-		return v.led
+// skipFreezes postpones the deadline by the freezes since the last call.
+func (s *session) skipFreezes(d *delivery) {
+	frozen := s.p.nodes.Frozen() - d.frozenBefore
+	if frozen >= timers.ResendWithin {
+		d.deadline = time.Now()
+	} else if frozen > d.frozen {
+		// notCounting may already have skipped the same time.
+		d.deadline = time.Now().Add(min(time.Until(d.deadline)+frozen-d.frozen, s.p.cfg.Timeout))
 	}
-	return v.survivors
+	d.frozen = frozen
 }
 
-func indexOf(peers []peer, n *node) int {
-	return slices.IndexFunc(peers, func(p peer) bool { return p.node == n })
+func indexOf(peers []watch.Peer, n *watch.Node) int {
+	return slices.IndexFunc(peers, func(p watch.Peer) bool { return p.Node == n })
 }
 
 // choose returns the node for the next attempt: the leader, the session's last node, or any other.
-func (s *session) choose(v *view, d *delivery, now time.Time) (peer, error) {
-	candidates := v.candidates()
+func (s *session) choose(v *watch.View, d *delivery) (watch.Peer, error) {
+	candidates := v.Candidates()
 	if s.doubt > 0 && s.doubtIn.Known() {
 		// Another history may have the first copy's effect without the record of its slot.
-		if v.history != s.doubtIn {
-			return peer{}, errMoved
+		if v.History != s.doubtIn {
+			return watch.Peer{}, errMoved
 		}
-		mayJoinAnother := func(p peer) bool { return p.linked && !p.history.Known() }
+		mayJoinAnother := func(p watch.Peer) bool { return p.Status.Linked() && !p.Status.History.Known() }
 		candidates = slices.DeleteFunc(slices.Clone(candidates), mayJoinAnother)
 	}
 	if len(candidates) == 0 {
-		return peer{}, cmp.Or(v.err, errNotProbed)
+		return watch.Peer{}, v.Cause()
 	}
 	if i := indexOf(candidates, d.lastTried); i >= 0 && len(candidates) > 1 {
 		candidates = slices.Delete(slices.Clone(candidates), i, i+1)
 	}
 	home := indexOf(candidates, s.home.Load())
-	staying := home >= 0 && now.Before(s.stayUntil)
+	staying := home >= 0 && time.Now().Before(s.stayUntil)
 	switch {
-	case !staying && v.leader != nil && indexOf(candidates, v.leader.node) >= 0:
-		return *v.leader, nil
+	case !staying && v.Leader != nil && indexOf(candidates, v.Leader.Node) >= 0:
+		return *v.Leader, nil
 	case home >= 0:
 		return candidates[home], nil
 	}
@@ -262,15 +243,15 @@ func (s *session) choose(v *view, d *delivery, now time.Time) (peer, error) {
 }
 
 // attempt sends one copy of the batch, and reads the reply. After errRelay, s.own is ready for relaying.
-func (s *session) attempt(d *delivery, v *view, to peer, last bool) error {
-	d.lastTried = to.node
-	s.trying.Store(to.node)
+func (s *session) attempt(d *delivery, v *watch.View, to watch.Peer, last bool) error {
+	d.lastTried = to.Node
+	s.trying.Store(to.Node)
 	deadline := d.deadline
 	if !last {
-		deadline = s.beforeLastAttempts(deadline)
-		deadline = deadline.Add(max(0, shortestAttempt-time.Until(deadline)))
+		deadline = s.endOfPatience(d)
+		deadline = deadline.Add(max(0, timers.ShortestAttempt-time.Until(deadline)))
 	}
-	if to.older {
+	if to.Status.Older {
 		return s.tie(to, deadline)
 	}
 	part := s.nextCopy(d, to, last)
@@ -287,7 +268,7 @@ func (s *session) attempt(d *delivery, v *view, to peer, last bool) error {
 		s.doubt, d.lastTried = 0, nil
 		s.slot.number++
 	default:
-		s.doubt, s.doubtIn = d.size, v.history
+		s.doubt, s.doubtIn = d.size, v.History
 	}
 	if err == link.ErrNoRoom {
 		return errBuffers
@@ -296,13 +277,13 @@ func (s *session) attempt(d *delivery, v *view, to peer, last bool) error {
 }
 
 // nextCopy returns the batch, with the session's state from before it.
-func (s *session) nextCopy(d *delivery, to peer, last bool) link.Part {
+func (s *session) nextCopy(d *delivery, to watch.Peer, last bool) link.Part {
 	q := link.Request{Slot: s.slot.name, Number: s.slot.number, Waited: d.waited}
 	if s.doubt > 0 {
 		q.Flags |= link.Again
 		s.p.stats.resends.Add(1)
 	} else {
-		s.unnumbered = !to.numbered
+		s.unnumbered = !to.Status.Numbered
 	}
 	if s.unnumbered {
 		q.Number = 0
@@ -312,7 +293,7 @@ func (s *session) nextCopy(d *delivery, to peer, last bool) link.Part {
 		if s.pipelineContinues(d.size) {
 			q.Flags |= link.Piped
 		}
-		if s.p.cfg.Sharded && to.extended {
+		if s.p.cfg.Sharded && to.Status.Extended {
 			q.Flags |= link.SayBusy
 		} else if s.p.cfg.Sharded {
 			q.Flags |= link.Piped // which gives BUSY too, with a longer text
@@ -328,14 +309,14 @@ func isLarge(part *link.Part) bool {
 }
 
 // send sends a copy on the kind of connection that it needs.
-func (s *session) send(d *delivery, to peer, part *link.Part, deadline time.Time) (err error) {
+func (s *session) send(d *delivery, to watch.Peer, part *link.Part, deadline time.Time) (err error) {
 	switch {
-	case isLarge(part) || !to.linked:
+	case isLarge(part) || !to.Status.Linked():
 		err = s.sendAttached(d, to, part, deadline)
 	case d.mayWait:
-		err = s.sendWaiting(d, to.node, part, deadline)
+		err = s.sendWaiting(d, to.Node, part, deadline)
 	default:
-		err = s.sendShared(to.node, part, deadline)
+		err = s.sendShared(to.Node, part, deadline)
 	}
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/timers"
 	"limitd/internal/wire"
 )
 
@@ -41,7 +42,7 @@ func (s *session) fail(cause error) {
 		s.refuseWhileNoNodeIsUp(notCharged)
 	}
 	s.readArrived()
-	for end := time.Now().Add(lingerTime); len(s.in.sizes) > 0; {
+	for end := time.Now().Add(timers.Linger); len(s.in.sizes) > 0; {
 		s.p.stats.unsent.Add(s.refuse(s.in.whole, notCharged))
 		if time.Now().Before(end) {
 			s.readArrived()
@@ -89,12 +90,12 @@ func (s *session) awaitsClose() bool {
 // refuseWhileNoNodeIsUp postpones the end of a failed session until a new one could log in. Until then, many
 // clients would reconnect with growing pauses, and make the application's requests wait for that.
 func (s *session) refuseWhileNoNodeIsUp(text string) {
-	nodeUp := s.p.nodes.view().nodeUp
+	nodeUp := s.p.nodes.View().NodeUp
 	defer context.AfterFunc(nodeUp, func() { s.conn.SetReadDeadline(time.Now()) })()
-	s.overdue.start(&s.p.nodes.pace, failedSweeps, failedSweeps)
-	defer s.overdue.stop()
+	s.overdue.Start(timers.FailedSweeps, timers.FailedSweeps)
+	defer s.overdue.Stop()
 	for nodeUp.Err() == nil && s.in.err == nil && !s.awaitsClose() && len(s.p.standIns()) == 0 {
-		s.p.nodes.pace.hurryForCall()
+		s.p.nodes.HurryForCall()
 		s.p.stats.unsent.Add(s.refuse(s.in.whole, text))
 		if s.awaitInput() != nil {
 			return

@@ -1,83 +1,74 @@
 package proxy
 
 import (
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
-
-	"limitd/internal/proxy/link"
 )
 
-// idleNodes has no pulse, so each sleep of a test is a freeze.
-func idleNodes() *nodes { return newNodes(new(DefaultConfig()), nil, nil) }
-
-func TestFreezeIsNoPartOfAnOutage(t *testing.T) {
-	const ran = 900 * time.Millisecond
-	for freeze, want := range map[time.Duration]time.Duration{5 * time.Second: ran, 30 * time.Second: ran, time.Hour: 0} {
-		synctest.Test(t, func(t *testing.T) {
-			ns := idleNodes()
-			time.Sleep(ran)
-			ns.beat()
-			time.Sleep(freeze)
-			ns.noticeFreeze(time.Now())
-			if lasted := time.Since(ns.view().outage); lasted != want {
-				t.Errorf("after a freeze of %v, the outage has lasted %v", freeze, lasted)
-			}
+func TestFreezeDuringABatch(t *testing.T) {
+	for freeze, want := range map[time.Duration]string{5 * time.Second: ":1", 5 * time.Minute: ":1", time.Hour: "-INDOUBT"} {
+		simulate(t, nil, func(t *testing.T, r *rig) {
+			c := r.dial(r.addr)
+			r.atNextBatch(arrives, func() {
+				r.nodes[0].delay.Store(int64(3 * time.Second))
+				go r.freeze(freeze)
+			})
+			c.send("INCR k")
+			time.Sleep(time.Second)
+			r.nodes[0].delay.Store(0)
+			c.expect(want)
+			r.dial(r.addr).do("INCR k", ":2")
 		})
 	}
 }
 
+func TestFrozenProxyRemembersAnOutage(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.idle()
+		r.DownFor.Store(int64(time.Minute))
+		r.Down.Store(true)
+		c.takes("INCR k", "-CLUSTERDOWN", waitsFor, waitsFor+10*ms)
+		for _, freeze := range []time.Duration{2 * time.Second, 30 * time.Second} {
+			r.freeze(freeze)
+			c.takes("INCR k", "-CLUSTERDOWN", 0, 10*ms)
+		}
+		r.freeze(time.Minute)
+		c.takes("INCR k", "-CLUSTERDOWN", waitsFor, waitsFor+10*ms)
+	})
+}
+
+func TestNoConnectionIsTrustedAfterALongFreeze(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.each((*rigNode).dropLinks)
+		r.freeze(10 * time.Second)
+		r.dial(r.addr).takes("INCR k", ":1", 0, 10*ms)
+	})
+}
+
+func TestDialThatAFreezeInterruptsIsRepeated(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.each(func(n *rigNode) { n.unplugged.Store(true) })
+		r.beginOutage()
+		r.dial(r.addr).do("QUIT", "-CLUSTERDOWN")
+		r.each(func(n *rigNode) { n.unplugged.Store(false) })
+		r.Down.Store(false)
+		r.freeze(2 * time.Second)
+		r.dial(r.addr).takes("INCR k", ":1", 0, 400*ms)
+	})
+}
+
 func TestOnlyRunningTimeMovesTheProxy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ns := idleNodes()
-		ns.history.served = production
-		ns.publish()
-		const run = 500 * time.Millisecond
-		for ran := run; ran <= ns.cfg.Timeout; ran += run {
-			time.Sleep(5 * time.Minute)
-			ns.beat()
-			n := &node{err: errDeposed, status: link.Status{History: recovered, Role: link.Leader, Process: "p"}, stop: func() {}}
-			n.via.Store(&address{listed: true, last: n})
-			ns.addresses["a"] = n.via.Load()
-			ns.byKey["p"] = n
-			time.Sleep(run)
-			ns.publish()
-			if moved := ns.view().history == recovered; moved != (ran == ns.cfg.Timeout) {
-				t.Fatalf("after running for %v, the proxy serves %v", ran, ns.view().history)
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.join(production, production)
+		r.nodes[0].kill()
+		r.nodes[1].history.Store(&recovered)
+		for i := range 8 {
+			r.freeze(5 * time.Minute)
+			time.Sleep(510 * ms)
+			if moved := r.proxy.nodes.View().History == recovered; (moved && i < 4) || (!moved && i == 7) {
+				t.Fatalf("after invocation %d, moved is %v", i, moved)
 			}
 		}
 	})
-}
-
-func TestFreezePostponesADeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ns, d := idleNodes(), delivery{deadline: time.Now().Add(time.Second)}
-		for _, want := range []time.Duration{time.Second, time.Second, 0} {
-			time.Sleep(resendWithin / 3)
-			d.skipFreezes(ns, time.Now())
-			if left := time.Until(d.deadline); left != want {
-				t.Errorf("after %v, %v is left, want %v", d.frozen, left, want)
-			}
-		}
-	})
-}
-
-func TestFreezeDuringABatch(t *testing.T) {
-	for freeze, want := range map[time.Duration]string{5 * time.Minute: ":1", time.Hour: "-INDOUBT"} {
-		r := newRig(t, nil)
-		var done atomic.Bool
-		r.fate.Store(new(func([]byte) fate {
-			if done.Swap(true) {
-				return arrives
-			}
-			ns := r.proxy.nodes
-			ns.mu.Lock()
-			defer ns.mu.Unlock()
-			ns.pulse.Store(&pulse{at: time.Now().Add(-freeze)})
-			return replyLost
-		}))
-		r.dial(r.addr).do("INCR k", want)
-		r.dial(r.addr).do("INCR k", ":2")
-	}
 }

@@ -8,19 +8,14 @@ import (
 	"time"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/timers"
+	"limitd/internal/proxy/watch"
 )
 
-const (
-	// groupFrom is how many batches must be under way to a node before further ones form groups.
-	groupFrom = 8
-	// busyFor is how long all batches then form groups. Callers return in waves, and the first of each
-	// wave would otherwise travel alone.
-	busyFor = 50 * time.Millisecond
-	// deadlineSlack is by how much a group's deadline may differ from a member's.
-	deadlineSlack = 50 * time.Millisecond
-)
+// groupFrom is how many batches must be under way before further ones form groups.
+const groupFrom = 8
 
-// groups forms the groups for one node. A group is batches of several sessions that share a request and
+// groups forms the groups. A group is batches of several sessions that share a request and
 // its reply, which saves system calls at both ends. Its first member sends it, and the others wait.
 type groups struct {
 	underWay  atomic.Int32 // batches on shared connections, or waiting for one
@@ -31,9 +26,12 @@ type groups struct {
 	open map[groupKey]*group
 }
 
-// groupKey has hashes of a login and of the kind of commands. A group is as slow as its slowest member,
+// groupKey has a node, and hashes of a login and of the kind of commands. A group is as slow as its slowest member,
 // so only like batches share one.
-type groupKey struct{ login, kind uint64 }
+type groupKey struct {
+	to          *watch.Node
+	login, kind uint64
+}
 
 type group struct {
 	run      link.Run
@@ -68,7 +66,7 @@ func (g *group) recycle() {
 func (gs *groups) enter() (busy bool) {
 	now := time.Since(gs.made)
 	if gs.underWay.Add(1) > groupFrom {
-		gs.busyUntil.Store(int64(now + busyFor))
+		gs.busyUntil.Store(int64(now + timers.Grouping))
 	}
 	return int64(now) < gs.busyUntil.Load()
 }
@@ -80,7 +78,7 @@ func (gs *groups) join(key groupKey, s *session, part *link.Part, deadline time.
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	g := gs.open[key]
-	if g != nil && g.run.Fits(part) && g.deadline.Sub(deadline).Abs() <= deadlineSlack {
+	if g != nil && g.run.Fits(part) && g.deadline.Sub(deadline).Abs() <= timers.GroupSlack {
 		g.add(s, part)
 		return nil
 	}
@@ -99,13 +97,13 @@ func (gs *groups) seal(key groupKey, g *group) {
 }
 
 // sendShared sends a batch on a connection of the shared pool, and reads s.reply.
-func (s *session) sendShared(n *node, part *link.Part, deadline time.Time) error {
-	busy := n.groups.enter()
-	defer n.groups.leave()
-	key := groupKey{s.state.loginHash, s.in.kind}
+func (s *session) sendShared(n *watch.Node, part *link.Part, deadline time.Time) error {
+	busy := s.p.groups.enter()
+	defer s.p.groups.leave()
+	key := groupKey{n, s.state.loginHash, s.in.kind}
 	var g *group
 	if busy && part.Flags&link.Again == 0 { // a resend travels alone, in case it has broken its group
-		g = n.groups.join(key, s, part, deadline)
+		g = s.p.groups.join(key, s, part, deadline)
 		if g == nil {
 			return <-s.answered
 		}
@@ -115,8 +113,8 @@ func (s *session) sendShared(n *node, part *link.Part, deadline time.Time) error
 	}
 	defer g.recycle()
 
-	up, err := borrow(n.shared, deadline)
-	n.groups.seal(key, g)
+	up, err := borrow(n.Shared, deadline)
+	s.p.groups.seal(key, g)
 	if len(g.members) > 1 {
 		s.p.stats.grouped.Add(uint64(len(g.members)))
 	}
@@ -124,12 +122,12 @@ func (s *session) sendShared(n *node, part *link.Part, deadline time.Time) error
 	case err != nil:
 		failAll(g.members, err)
 	case g.exchange(up):
-		n.shared.Put(up)
-		if n.groups.underWay.Load() > 1 {
-			s.p.nodes.crowded.set()
+		n.Shared.Put(up)
+		if s.p.groups.underWay.Load() > 1 {
+			s.p.nodes.NoteCrowded()
 		}
 	default:
-		n.shared.Discard(up)
+		n.Shared.Discard(up)
 	}
 	return <-s.answered
 }
@@ -137,12 +135,12 @@ func (s *session) sendShared(n *node, part *link.Part, deadline time.Time) error
 var errNeighbour = errors.New("another client's reply has broken the connection")
 
 // exchange sends the group, and gives each member its result. It reports whether it has read the whole reply.
-func (g *group) exchange(up *upstream) bool {
+func (g *group) exchange(up *watch.Conn) bool {
 	g.run.Left = timeLeft(g.deadline)
 	g.request = g.run.Append(g.request[:0])
-	up.send(g.request, g.deadline)
+	up.Send(g.request, g.deadline)
 	for i, s := range g.members {
-		err := up.in.Reply(&s.reply, s.hold)
+		err := up.In.Reply(&s.reply, s.hold)
 		if _, refused := err.(link.ErrorReply); refused && i > 0 {
 			err = errNeighbour // the request has run, so this is no refusal
 		}

@@ -1,12 +1,12 @@
 package proxy
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"limitd/internal/proxy/timers"
 	"limitd/resp"
 )
 
@@ -29,8 +29,8 @@ func TestGroupsFormOnlyWhileBusy(t *testing.T) {
 		}
 		wave(0, groupFrom, 0)
 		wave(0, groupFrom+2, 2)
-		wave(busyFor/2, groupFrom, groupFrom)
-		wave(busyFor/2, groupFrom, 0)
+		wave(timers.Grouping/2, groupFrom, groupFrom)
+		wave(timers.Grouping/2, groupFrom, 0)
 	})
 }
 
@@ -45,28 +45,23 @@ func TestOddMemberLeavesItsGroupUnharmed(t *testing.T) {
 		"a waiting call":        {"RL.TAKE used 1/1d WAIT 50s", "", "RL.TAKE NAME 1/1d", "* :1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, func(cfg *Config, node *resp.Config) {
+			simulate(t, func(cfg *Config, node *resp.Config) {
 				oneConnection(cfg, node)
 				cfg.MaxBuffers = 600_000
-			})
-			attempt := 0
-			r.eventually("all three have shared a request", func() bool {
-				attempt++
+			}, func(t *testing.T, r *rig) {
 				clients := []*conn{r.dial(r.addr), r.dial(r.addr), r.dial(r.addr)}
 				for _, c := range clients {
 					c.do("AUTH secret", "+OK")
 				}
-				clients[0].do("DEL a", ":")
 				clients[0].do("RL.TAKE used 1/1d", "*")
-				plain := func(key string) string { return strings.ReplaceAll(tc.plain, "NAME", fmt.Sprint(key, attempt)) }
-				before := r.proxy.stats.grouped.Load()
+				plain := func(key string) string { return strings.ReplaceAll(tc.plain, "NAME", key) }
 				r.sendAsGroup(clients, plain("first"), tc.odd, plain("last"))
 				clients[0].expect(tc.plainReply)
 				clients[2].expect(tc.plainReply)
 				if tc.oddReply != "" {
 					clients[1].expect(tc.oddReply)
 				}
-				return r.proxy.stats.grouped.Load() >= before+3
+				wantBetween(t, "batches that shared a request", r.proxy.stats.grouped.Load(), 3, 3)
 			})
 		})
 	}

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"limitd/internal/proxy/watch"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -24,9 +26,9 @@ type stats struct {
 
 // Ready reports whether a node that accepts connections knows a leader.
 func (p *Proxy) Ready() bool {
-	ready := slices.ContainsFunc(p.nodes.view().forNewSessions().led, func(n peer) bool { return !n.refuses })
+	ready := slices.ContainsFunc(p.nodes.View().ForNewSessions().Led, func(n watch.Peer) bool { return !n.Refuses })
 	if !ready {
-		p.nodes.pace.hurry()
+		p.nodes.Hurry()
 	}
 	return ready
 }
@@ -68,15 +70,15 @@ func (p *Proxy) Metrics() prometheus.Collector {
 	gauge("clients", "Open client connections.", p.seats.taken)
 	gauge("relayed_clients", "Connections that are only relayed, such as subscribers, and close when their node fails.", func() int { return int(p.stats.relayed.Load()) })
 	gauge("buffer_bytes", "Memory that counts against --max-buffers.", func() int { return int(p.buffers.Used()) })
-	gauge("nodes_up", "Nodes that answer the proxy's probes.", func() int { return p.nodes.view().nodesUp() })
+	gauge("nodes_up", "Nodes that answer the proxy's probes.", func() int { return p.nodes.View().NodesUp })
 	gauge("can_resend", "1 if a node accepts connections, knows a leader and takes numbered batches. An expired certificate shows here.", func() int {
-		if slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.numbered && !n.refuses }) {
+		if slices.ContainsFunc(p.nodes.View().Led, func(n watch.Peer) bool { return n.Status.Numbered && !n.Refuses }) {
 			return 1
 		}
 		return 0
 	})
-	gauge("clusters", "Clusters whose nodes answer. The proxy serves one of them.", func() int { return p.nodes.view().histories })
-	pools := &p.nodes.poolStats
+	gauge("clusters", "Clusters whose nodes answer. The proxy serves one of them.", func() int { return p.nodes.View().Histories })
+	pools := &p.nodes.Pools
 	gauge("pool_connections", "Connections to nodes, apart from those of the probes.", func() int { return int(pools.Connections.Load()) })
 	counter("pool_waits_total", "Requests that found no idle connection. Short waits are normal in a burst.", nil, &pools.Waits)
 	waited := prometheus.CounterOpts{Name: "limitd_proxy_pool_wait_seconds_total", Help: "Time for which requests have waited for a connection."}

@@ -56,10 +56,10 @@ func (in *Inner) Addr() net.Addr { return &net.UnixAddr{Net: "pipe"} }
 
 // Cluster returns the cluster's ID and its switches, or "" if no node knows a leader.
 func (in *Inner) Cluster() (string, switches.Records) {
-	best := in.p.nodes.view().bestInformed()
+	best := in.p.nodes.View().BestInformed()
 	if best == nil {
 		return "", nil
 	}
-	all, _ := switches.Decode([]byte(best.switches)) // if it is invalid, Redis's copy holds
-	return best.history.Cluster, all
+	all, _ := switches.Decode([]byte(best.Status.Switches)) // if it is invalid, Redis's copy holds
+	return best.Status.History.Cluster, all
 }

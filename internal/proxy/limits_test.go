@@ -10,80 +10,86 @@ import (
 )
 
 func TestBadInputIsRefusedAsANodeRefusesIt(t *testing.T) {
-	r := newRig(t, func(cfg *Config, node *resp.Config) { withUsers(cfg, node); node.MaxArgs = 100 })
-	for _, input := range []string{
-		"*1\r\n+PING\r\n", "*x\r\n", "*1\r\n$-1\r\n", "*1\r\n$4\r\nPINGxx", "ECHO \"open\r\n", "GET / HTTP/1.1\r\n", strings.Repeat("x", 70_000),
-		"\r\n*0\r\nECHO \"a\\x41 b\"\r\nQUIT\r\nPING\r\n", "*101\r\n" + strings.Repeat("$1\r\nx\r\n", 101),
-		string(encode("ECHO " + strings.Repeat("x", 70_000))), string(encode("RESET", "ECHO "+strings.Repeat("x", 20_000))),
-	} {
-		var replies [2][]string
-		for i, addr := range []string{r.nodes[0].direct, r.addr} {
-			c := r.dial(addr)
-			c.do("AUTH secret", "+OK")
-			c.Write([]byte(input))
-			replies[i] = converse(c, nil, nil)
+	simulate(t, func(cfg *Config, node *resp.Config) { withUsers(cfg, node); node.MaxArgs = 100 }, func(t *testing.T, r *rig) {
+		for _, input := range []string{
+			"*1\r\n+PING\r\n", "*x\r\n", "*1\r\n$-1\r\n", "*1\r\n$4\r\nPINGxx", "ECHO \"open\r\n", "GET / HTTP/1.1\r\n", strings.Repeat("x", 70_000),
+			"\r\n*0\r\nECHO \"a\\x41 b\"\r\nQUIT\r\nPING\r\n", "*101\r\n" + strings.Repeat("$1\r\nx\r\n", 101),
+			string(encode("ECHO " + strings.Repeat("x", 70_000))), string(encode("RESET", "ECHO "+strings.Repeat("x", 20_000))),
+		} {
+			var replies [2][]string
+			for i, addr := range []string{r.nodes[0].direct, r.addr} {
+				c := r.dial(addr)
+				c.do("AUTH secret", "+OK")
+				c.Write([]byte(input))
+				replies[i] = converse(c, nil, nil)
+			}
+			if !slices.Equal(replies[0], replies[1]) {
+				t.Errorf("%.40q: a node replies %q, and the proxy %q", input, replies[0], replies[1])
+			}
 		}
-		if !slices.Equal(replies[0], replies[1]) {
-			t.Errorf("%.40q: a node replies %q, and the proxy %q", input, replies[0], replies[1])
-		}
-	}
+	})
 }
 
 func TestProxyCommandsDoNotNest(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.dial(r.addr)
-	for _, command := range []string{"RL.PROBE", "RL.BATCH 0123456789abcdef 1 0 0 PING\r\n", "RL.RESUME a b", "RL.RUN a b 0", "RL.LINK 2 0123456789abcdef x y"} {
-		c.do(command, "-ERR this command is for limitd proxy")
-	}
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		for _, command := range []string{"RL.PROBE", "RL.BATCH 0123456789abcdef 1 0 0 PING\r\n", "RL.RESUME a b", "RL.RUN a b 0", "RL.LINK 2 0123456789abcdef x y"} {
+			c.do(command, "-ERR this command is for limitd proxy")
+		}
+	})
 }
 
 // A proxy and a node have the same default port.
 func TestLeaveDoesNotRemoveWhicheverNodeAnswers(t *testing.T) {
-	r := newRig(t, nil)
-	r.dial(r.addr).do("RL.CLUSTER LEAVE", "-ERR this address is that of limitd proxy")
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.dial(r.addr).do("RL.CLUSTER LEAVE", "-ERR this address is that of limitd proxy")
+	})
 }
 
 func TestClientsAreBoundedAndShareSlots(t *testing.T) {
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.MaxClients = 1 })
-	for range 3 {
-		c := r.dial(r.addr)
-		c.do("INCR k", ":")
-		r.dial(r.addr).expect("-ERR max number of clients reached", "EOF")
-		c.Close()
-		r.eventually("the session has ended", func() bool { return r.proxy.seats.taken() == 0 })
-	}
-	r.dial(r.nodes[0].direct).do("GET k", "3")
-	if records := r.FSM.Table().Len(255); records != 1 {
-		t.Errorf("the leader has %d records of slots", records)
-	}
+	simulate(t, func(cfg *Config, _ *resp.Config) { cfg.MaxClients = 1 }, func(t *testing.T, r *rig) {
+		for range 3 {
+			c := r.dial(r.addr)
+			c.do("INCR k", ":")
+			r.dial(r.addr).expect("-ERR max number of clients reached", "EOF")
+			c.Close()
+			r.eventually("the session has ended", func() bool { return r.proxy.seats.taken() == 0 })
+		}
+		r.dial(r.nodes[0].direct).do("GET k", "3")
+		if records := r.FSM.Table().Len(255); records != 1 {
+			t.Errorf("the leader has %d records of slots", records)
+		}
+	})
 }
 
 func TestBuffersAreBounded(t *testing.T) {
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.MaxRequestBytes, cfg.MaxBuffers = 1<<20, 1<<20 })
-	tooLarge := r.dial(r.addr)
-	tooLarge.Write([]byte("*2\r\n$4\r\nECHO\r\n$2000000\r\n"))
-	tooLarge.expect("-ERR Protocol error", "EOF")
+	simulate(t, func(cfg *Config, _ *resp.Config) { cfg.MaxRequestBytes, cfg.MaxBuffers = 1<<20, 1<<20 }, func(t *testing.T, r *rig) {
+		tooLarge := r.dial(r.addr)
+		tooLarge.Write([]byte("*2\r\n$4\r\nECHO\r\n$2000000\r\n"))
+		tooLarge.expect("-ERR Protocol error", "EOF")
 
-	half := []byte("*2\r\n$4\r\nECHO\r\n$1000000\r\n" + strings.Repeat("x", 600_000))
-	first, second := r.dial(r.addr), r.dial(r.addr)
-	first.Write(half)
-	r.eventually("it holds memory", func() bool { return r.proxy.buffers.Used() > 600_000 })
-	go second.Write(half)
-	second.expect("-ERR the buffers of all connections")
-	r.dial(r.addr).do("PING", "+PONG")
-	first.Close()
-	r.eventually("the memory is returned", func() bool { return r.proxy.buffers.Used() == 0 })
+		half := []byte("*2\r\n$4\r\nECHO\r\n$1000000\r\n" + strings.Repeat("x", 600_000))
+		first, second := r.dial(r.addr), r.dial(r.addr)
+		first.Write(half)
+		r.eventually("it holds memory", func() bool { return r.proxy.buffers.Used() > 600_000 })
+		go second.Write(half)
+		second.expect("-ERR the buffers of all connections")
+		r.dial(r.addr).do("PING", "+PONG")
+		first.Close()
+		r.eventually("the memory is returned", func() bool { return r.proxy.buffers.Used() == 0 })
+	})
 }
 
 // Many clients write a whole pipeline before they read its first reply.
 func TestLongPipelineDoesNotDeadlock(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.dial(r.addr)
-	value := strings.Repeat("x", 1000)
-	c.Write(bytes.Repeat(encode("ECHO "+value), 7000))
-	for range 7000 {
-		c.expect(value)
-	}
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		value := strings.Repeat("x", 1000)
+		c.Write(bytes.Repeat(encode("ECHO "+value), 7000))
+		for range 7000 {
+			c.expect(value)
+		}
+	})
 }
 
 // FuzzInput checks that the commands found do not depend on how the bytes arrive.

@@ -1,133 +1,199 @@
 package proxy
 
 import (
-	"context"
-	"fmt"
-	"io"
-	"net"
-	"os"
-	"slices"
+	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"limitd/internal/client"
-	"limitd/internal/proxy/link"
-	"limitd/internal/testutil/nettest"
-	"limitd/resp"
+	"limitd/internal/proxy/watch"
 )
 
-// A node answers a PING even while its disk hangs.
-func TestOnlyADecisionIsProgress(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.dial(r.addr)
-	c.do("PING", "+PONG")
-	c.do("INCR k", ":1")
-	c.do("SELECT 0", "+OK")
-	if n := r.proxy.decided.Load(); n != 1 {
-		t.Errorf("%d batches count as decided, want 1", n)
-	}
+// waitsFor is how long a call waits for a leader, with the default timeout.
+const waitsFor = 2100 * ms
+
+// restartWithLostMajority starts a proxy whose only node is the survivor of a lost quorum.
+func (r *rig) restartWithLostMajority() {
+	r.Down.Store(true)
+	r.restartProxy(r.nodes[1].addr, r.net.FreeAddr(), r.net.FreeAddr())
+}
+
+// beginOutage has an idle proxy know of an outage that has outlasted its timeout.
+func (r *rig) beginOutage() {
+	r.DownFor.Store(int64(time.Minute))
+	r.Down.Store(true)
+	r.await("the outage is known", (*watch.View).InOutage)
+	r.idle()
+}
+
+func TestOnlyTheFirstCallsOfAnOutageWait(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.Down.Store(true)
+		c := r.dial(r.addr)
+		c.takes("INCR k", "-CLUSTERDOWN", waitsFor, waitsFor+250*ms)
+		r.DownFor.Store(int64(time.Minute))
+		time.Sleep(200 * ms)
+		c.takes("INCR k", "-CLUSTERDOWN", 0, ms)
+		r.idle()
+		c.takes("INCR k", "-CLUSTERDOWN", 0, 5*ms)
+
+		r.nodes[0].unplugged.Store(true)
+		r.idle()
+		c.takes("INCR k", "-CLUSTERDOWN", 0, 105*ms)
+		r.nodes[1].unplugged.Store(true)
+		r.idle()
+		r.dial(r.addr).takes("INCR k", "-CLUSTERDOWN", 0, 505*ms)
+		r.dial(r.addr).takes("INCR k", "-CLUSTERDOWN", 0, 5*ms)
+	})
 }
 
 // One batch begins when the cluster stops deciding, and another when the proxy notices that.
 func TestLateDetectionDoesNotProlongTheWait(t *testing.T) {
-	const ms = time.Millisecond
 	for name, c := range map[string]struct {
-		noticed time.Duration
-		first   delivery
-		decided uint64
-		want    time.Duration // when the second stops waiting
+		first, meanwhile string
+		noticed, want    time.Duration
 	}{
-		"a killed leader":      {noticed: 300 * ms, want: 2400 * ms},
-		"hanging disks":        {noticed: 1700 * ms, want: 2700 * ms},
-		"a slow leader":        {noticed: 1700 * ms, decided: 1, want: 3800 * ms},
-		"a command that waits": {noticed: 1700 * ms, first: delivery{mayWait: true}, want: 3800 * ms},
-		"a frozen proxy":       {noticed: 1700 * ms, first: delivery{frozenBefore: -resendWithin}, want: 3800 * ms},
+		"a killed leader":      {"INCR a", "PING", 300 * ms, waitsFor},
+		"hanging disks":        {"INCR a", "PING", 1700 * ms, time.Second},
+		"a slow leader":        {"INCR a", "INCR b", 1700 * ms, waitsFor},
+		"a command that waits": {"RL.TAKE a 1/1d WAIT 9s", "PING", 1700 * ms, waitsFor},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			time.Sleep(c.noticed)
-			p := &Proxy{cfg: DefaultConfig(), nodes: idleNodes()}
-			p.decided.Store(c.decided)
-			ctx, stop := context.WithCancel(t.Context())
-			go p.nodes.keepPulse(ctx)
-
-			c.first.deadline = began.Add(p.cfg.Timeout)
-			go (&session{p: p}).awaitLeader(&c.first, time.Now())
-			(&session{p: p}).awaitLeader(&delivery{deadline: time.Now().Add(p.cfg.Timeout)}, time.Now())
-			if got := time.Since(began); got != c.want {
-				t.Errorf("%s: it waited until %v, want %v", name, got, c.want)
-			}
-			stop()
-			time.Sleep(shortestFreeze)
+		t.Run(name, func(t *testing.T) {
+			simulate(t, watchful, func(t *testing.T, r *rig) {
+				hang := func() { r.atNextBatch(requestLost, sleeping(patience)) }
+				if strings.Contains(c.first, "WAIT") {
+					r.atNextBatch(arrives, hang) // its second copy is the one that may wait
+				} else {
+					hang()
+				}
+				r.dial(r.addr).send(c.first)
+				time.Sleep(c.noticed)
+				r.dial(r.addr).do(c.meanwhile, "")
+				r.DownFor.Store(int64(time.Minute))
+				r.Down.Store(true)
+				r.dial(r.addr).takes("INCR k", "-CLUSTERDOWN", c.want, c.want+10*ms)
+			})
 		})
 	}
 }
 
-func TestSurvivorAnswersInAnOutage(t *testing.T) {
-	joined := link.Status{Process: "p", History: production}
-	kinds := map[rune]*node{'e': {status: link.Status{Process: "p"}}, 'r': {status: joined}, 's': {status: joined, wasLed: true}}
-	// The nodes are empty, have restarted or have survived.
-	for up, want := range map[string]string{"ese": "s", "rse": "s", "srs": "ss", "eer": "r", "ee": "ee"} {
-		var v view
-		for _, kind := range up {
-			kinds[kind].key = string(kind)
-			kinds[kind].via.Store(new(address))
-			v.add(kinds[kind], nil)
-		}
-		got := ""
-		for _, p := range v.candidates() {
-			got += p.key
-		}
-		if got != want {
-			t.Errorf("of %q, %q get the calls, want %q", up, got, want)
-		}
-	}
+func TestNewProxyLearnsTheAgeOfAnOutage(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.DownFor.Store(int64(time.Hour))
+		r.restartWithLostMajority()
+		r.dial(r.addr).takes("INCR k", "-CLUSTERDOWN", 0, 10*ms)
+	})
 }
 
-func TestQuietProxyLearnsTheAgeOfAnOutage(t *testing.T) {
-	r := newRig(t, func(cfg *Config, _ *resp.Config) {
-		cfg.quiet = time.Hour
-		var dead []client.Target
-		for range 3 {
-			dead = append(dead, client.Target{Host: nettest.Start(t, func(c net.Conn) { c.Close() })})
-		}
-		live := cfg.Targets
-		cfg.Targets = func() ([]client.Target, error) {
-			targets, err := live()
-			return slices.Concat(targets, dead), err
+func TestFirstCallAfterAnOutageFindsTheNodes(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.each((*rigNode).kill)
+		r.beginOutage()
+		r.Down.Store(false)
+		r.nodes[0].restart()
+		r.nodes[0].delay.Store(int64(80 * ms))
+		r.dial(r.addr).do("INCR k", ":1")
+	})
+}
+
+// The last attempt fails at the survivor, and the proxy finds the leader meanwhile.
+func TestCallIsRetriedWhenALeaderAppears(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.nodes[0].kill()
+		r.beginOutage()
+		r.Down.Store(false)
+		r.nodes[0].restart()
+		r.nodes[0].delay.Store(int64(80 * ms))
+		r.nodes[1].dropLinks()
+		r.dial(r.addr).do("INCR k", ":1")
+	})
+}
+
+func TestCallWaitsForAnElectionAfterAnOutageThatHasEndedUnseen(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.beginOutage()
+		r.nodes[0].term.Add(1)
+		time.AfterFunc(time.Second, func() { r.Down.Store(false) })
+		r.dial(r.addr).do("INCR k", ":1")
+	})
+}
+
+// No node can tell the idle proxy of the time between them.
+func TestTwoShortOutagesAreNotOneLongOne(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.idle()
+		r.each((*rigNode).kill)
+		r.proxy.nodes.Hurry()
+		time.Sleep(500 * ms)
+		r.each((*rigNode).restart)
+		time.Sleep(2 * time.Second)
+		r.each((*rigNode).kill)
+		c := r.dial(r.addr)
+		c.send("INCR k")
+		time.Sleep(500 * ms)
+		r.each((*rigNode).restart)
+		c.expect(":1")
+	})
+}
+
+func TestReadinessCheckFindsTheLeader(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.beginOutage()
+		r.Down.Store(false)
+		r.proxy.Ready()
+		time.Sleep(10 * ms)
+		if !r.proxy.Ready() {
+			t.Error("the next check fails too")
 		}
 	})
-	r.DownFor.Store(int64(time.Hour))
-	r.Down.Store(true)
-	r.dial(r.addr).do("INCR k", "-CLUSTERDOWN")
-	if lasted := time.Since(r.proxy.nodes.view().outage); lasted < time.Hour {
-		t.Errorf("the proxy takes the outage to have lasted %v", lasted)
-	}
 }
 
-func TestNodeThatMayBeCutOffDoesNotDateTheOutage(t *testing.T) {
-	survivor := func(lasted time.Duration) *address {
-		return &address{last: &node{status: link.Status{Gauges: link.Gauges{Outage: lasted}}}}
-	}
-	kinds := map[rune]*address{
-		'H': survivor(time.Hour), 'S': survivor(time.Second), 'L': {last: &node{status: link.Status{Role: link.Leader}}},
-		'r': {err: io.EOF}, 'b': {last: &node{err: io.EOF}}, // refused and broken
-		'1': {err: os.ErrDeadlineExceeded, dial: dialRecord{tries: 1}}, '2': {err: os.ErrDeadlineExceeded, dial: dialRecord{tries: 2}},
-		'u': {err: errNotProbed}, 'm': {last: &node{err: errSilent}}, // untried and mute
-	}
-	for addresses, want := range map[string]time.Duration{"Hrb": time.Hour, "HSrrr": time.Second, "H22": time.Hour, "H12": 0, "H": 0, "HSr": 0, "Hru": 0, "Hrm": 0, "HLrrr": 0, "rrr": 0} {
-		ns := idleNodes()
-		for i, kind := range addresses {
-			a := kinds[kind]
-			ns.addresses[fmt.Sprint(i)] = a
-			if a.works() {
-				a.last.via.Store(a)
-				ns.view().add(a.last, nil)
+func TestFailedSessionEndsSoonAfterTheOutage(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		for _, calling := range []bool{false, true} {
+			r.each((*rigNode).kill)
+			r.idle()
+			r.idle()
+			c, most := r.dial(r.addr), 2010*ms
+			c.do("INCR k", "-CLUSTERDOWN")
+			r.each((*rigNode).restart)
+			began := time.Now()
+			if calling {
+				most = 1110 * ms
+				time.Sleep(1100 * ms)
+				c.do("INCR k", "-CLUSTERDOWN")
 			}
+			c.expectClose()
+			wantBetween(t, "the time until the client can reconnect", time.Since(began), 0, most)
 		}
-		if got := ns.reportedOutage(ns.view()); got != want {
-			t.Errorf("%s: got %v, want %v", addresses, got, want)
+	})
+}
+
+func TestSlowLeaderAnswersWithinTheProxysTimeout(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		c.Write([]byte(setOpenPolicy))
+		c.expect(":1")
+		r.Disk.Lock()
+		defer r.Disk.Unlock()
+		c.send("RL.CHECK p user=a")
+		if got := c.reply(); !strings.Contains(got, "degraded") {
+			t.Errorf("on_error was not applied: %s", got)
 		}
-	}
+		r.dial(r.addr).takes("SET k "+strings.Repeat("x", 20<<10), "-TRYAGAIN", 0, 2500*ms)
+	})
+}
+
+// An attempt just before the end of the patience must not leave the call in doubt.
+func TestLateAttemptLeavesTheNodeTimeToAnswer(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.Down.Store(true)
+		r.await("the outage is known", (*watch.View).InOutage)
+		c.send("INCR k")
+		time.Sleep(waitsFor - 100*ms)
+		r.atNextBatch(arrives, sleeping(55*ms))
+		r.Down.Store(false)
+		c.expect(":1")
+		wantBetween(t, "resends", r.proxy.stats.resends.Load(), 0, 0)
+	})
 }

@@ -1,199 +1,170 @@
 package proxy
 
 import (
-	"io"
-	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"limitd/internal/proxy/link"
-	"limitd/internal/testutil/nettest"
 	"limitd/resp"
 )
 
-// onlyCallsSweep makes a proxy learn nothing while it is idle.
-func onlyCallsSweep(cfg *Config, _ *resp.Config) { cfg.quiet = time.Hour }
+func watchful(cfg *Config, _ *resp.Config) { cfg.Watchful = true }
 
-// awaitQuiet waits until a second has passed without a probe.
-func (r *rig) awaitQuiet() {
-	r.t.Helper()
-	probes := func() int64 { return r.nodes[0].probes.Load() + r.nodes[1].probes.Load() }
-	var last int64
-	var quiet since
-	r.eventually("the probes stop", func() bool {
-		before := last
-		last = probes()
-		return quiet.lasted(freshFor+hurriedSweeps, time.Now(), last == before)
+func TestProbesAreRareWhileRepliesCome(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c, probes := r.dial(r.addr), &r.nodes[1].probes
+		r.idle()
+		wantBetween(t, "probes in an idle minute", growth(probes, sleeping(time.Minute)), 10, 18)
+		wantBetween(t, "probes in a busy minute", growth(probes, func() {
+			for range 300 {
+				c.do("PING", "+PONG")
+				time.Sleep(200 * ms)
+			}
+		}), 10, 18)
 	})
 }
 
-// beginOutage has the proxy know of an outage that has outlasted its timeout.
-func (r *rig) beginOutage() {
-	r.Down.Store(true)
-	r.await("the outage is known", func(v *view) bool { return len(v.led) == 0 })
-	r.proxy.nodes.backdateOutage(time.Now().Add(-2 * patience))
+func TestOnlyABusyProxyProbesInASlowMoment(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c, probes := r.dial(r.addr), &r.nodes[1].probes
+		slowCall := func() {
+			r.atNextBatch(arrives, sleeping(300*ms))
+			c.do("INCR k", ":")
+		}
+		r.idle()
+		wantBetween(t, "probes during the first call", growth(probes, slowCall), 0, 0)
+		wantBetween(t, "probes during the next", growth(probes, slowCall), 3, 5)
+	})
 }
 
 func TestQuietProxyHasTwoConnectionsUntilCallsOverlap(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.quiet = time.Hour })
-	first, second, follower := r.dial(r.addr), r.dial(r.addr), r.nodes[1]
-	open := func(want int64) func() bool {
-		return func() bool { return follower.opened.Load()-follower.closed.Load() == want }
-	}
-	first.do("INCR k", ":1")
-	r.awaitQuiet()
-	r.eventually("it has one for probes and one for calls", open(2))
-
-	r.Disk.Lock()
-	first.send("INCR a")
-	r.eventually("the batch is under way", func() bool { return r.nodes[0].batches.Load() == 2 })
-	second.do("PING", "+PONG")
-	r.Disk.Unlock()
-	r.await("it prepares for a failover", func(*view) bool { return open(1 + warmConnections)() })
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		first, second, follower := r.dial(r.addr), r.dial(r.addr), r.nodes[1]
+		first.do("INCR k", ":1")
+		r.idle()
+		wantBetween(t, "connections of a quiet proxy", follower.connections(), 2, 2)
+		r.atNextBatch(arrives, func() { second.do("PING", "+PONG") })
+		first.do("INCR k", ":2")
+		r.idle()
+		wantBetween(t, "connections after the overlap", follower.connections(), 5, 5)
+		time.Sleep(5 * time.Minute)
+		r.idle()
+		wantBetween(t, "connections after five minutes", follower.connections(), 2, 2)
+	})
 }
 
-func TestQuietProxyLeavesANodeThatHangs(t *testing.T) {
-	t.Parallel()
-	r := newSilenceRig(t, onlyCallsSweep)
-	r.awaitQuiet()
-	r.fate.Store(new(func([]byte) fate {
-		r.nodes[0].silent.Store(true)
-		return arrives
-	}))
-	r.dial(r.addr).do("INCR k", ":1")
-	if r.proxy.stats.timeouts.Load() > 0 {
-		t.Error("the batch has waited for its timeout")
-	}
+func TestCallLeavesANodeThatHangs(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c, leader := r.dial(r.addr), r.nodes[0]
+		for _, most := range []time.Duration{720 * ms, 370 * ms} { // a quiet proxy, and a busy one
+			r.idle()
+			if most < 400*ms {
+				c.do("PING", "+PONG")
+			}
+			r.atNextBatch(arrives, func() { leader.silent.Store(true) })
+			c.takes("INCR k", ":", 300*ms, most)
+			leader.silent.Store(false)
+			r.awaitBoth()
+		}
+	})
 }
 
 func TestWaitingCallLeavesANodeThatHangs(t *testing.T) {
-	t.Parallel()
-	r := newSilenceRig(t, onlyCallsSweep)
-	c := r.dial(r.addr)
-	c.do("RL.TAKE k 1/50s", "* :1")
-	c.send("RL.TAKE k 1/50s WAIT 60s")
-	r.eventually("it waits", func() bool { return r.nodes[0].batches.Load() >= 3 })
-	time.Sleep(patientSweeps) // so that the sweeps of its start are over
-	r.nodes[0].silent.Store(true)
-	r.eventually("it moves", func() bool { return r.nodes[1].batches.Load() > 0 })
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		c.do("RL.TAKE k 1/50s", "* :1")
+		c.send("RL.TAKE k 1/50s WAIT 60s")
+		wantBetween(t, "probes in ten seconds", growth(&r.nodes[1].probes, sleeping(10*time.Second)), 24, 30)
+		r.nodes[0].silent.Store(true)
+		wantBetween(t, "copies at the other node", growth(&r.nodes[1].batches, sleeping(750*ms)), 1, 2)
+	})
 }
 
 func TestDroppedLinksCostAPause(t *testing.T) {
-	t.Parallel()
-	r := newSilenceRig(t, func(cfg *Config, _ *resp.Config) { cfg.quiet, cfg.Timeout = time.Hour, DefaultConfig().Timeout })
-	c := r.dial(r.addr)
-	for _, step := range [][2]string{
-		{"CLIENT KILL ID 999", ":0"}, // it would not be repeated
-		{"WAIT 0 0", ":"},            // on a private connection
-	} {
-		r.await("both nodes are up", func(v *view) bool { return len(v.led) == 2 })
-		c.do(step[0], step[1])
-		r.awaitQuiet()
-		for _, n := range r.nodes {
-			n.dropped.Store(n.opened.Load())
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		for _, step := range [][2]string{
+			{"CLIENT KILL ID 999", ":0"}, // it would not be repeated
+			{"WAIT 0 0", ":"},            // on a private connection
+		} {
+			r.awaitBoth()
+			c.do(step[0], step[1])
+			r.idle()
+			r.each((*rigNode).dropLinks)
+			c.takes(step[0], step[1], 300*ms, 2*time.Second)
 		}
-		c.do(step[0], step[1])
-	}
-	if r.proxy.stats.timeouts.Load() > 0 {
-		t.Error("a batch has waited for its timeout")
-	}
-}
-
-func TestRefusedProxyBacksOff(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Watchful = true })
-	full := r.nodes[1]
-	full.behind.Store(nettest.Start(t, func(c net.Conn) {
-		io.WriteString(c, "-ERR max number of clients reached\r\n")
-		linger(c)
-	}))
-	before, began := full.opened.Load(), time.Now()
-	full.server.Close()
-	r.eventually("it keeps trying", func() bool { return full.opened.Load() >= before+8 })
-	if took := time.Since(began); took < 1500*time.Millisecond {
-		t.Errorf("eight dials in %v", took)
-	}
-}
-
-func TestFirstCallAfterAnOutageFindsTheNodes(t *testing.T) {
-	t.Parallel()
-	r := newSilenceRig(t, onlyCallsSweep)
-	closed := nettest.Start(t, func(c net.Conn) { c.Close() })
-	r.beginOutage()
-	for _, n := range r.nodes {
-		n.behind.Store(closed)
-		n.dropped.Store(n.opened.Load())
-	}
-	r.await("all nodes are down", func(v *view) bool { return v.nodesUp() == 0 })
-	r.awaitQuiet()
-	r.Down.Store(false)
-	r.nodes[0].behind.Store(r.nodes[0].direct)
-	r.dial(r.addr).do("INCR k", ":1")
-}
-
-func TestFirstCallAfterAnOutageOutlivesTheSurvivorsDroppedLinks(t *testing.T) {
-	t.Parallel()
-	r := newSilenceRig(t, onlyCallsSweep)
-	lost, survivor := r.nodes[0], r.nodes[1]
-	r.beginOutage()
-	lost.behind.Store(nettest.Start(t, func(c net.Conn) { c.Close() }))
-	direct := r.dial(lost.direct)
-	for _, id := range direct.clientIDs("name=limitd-proxy") {
-		direct.do("CLIENT KILL ID "+id, ":")
-	}
-	r.await("one node is down", func(v *view) bool { return v.nodesUp() == 1 })
-	r.awaitQuiet()
-	r.Down.Store(false)
-	lost.behind.Store(lost.direct)
-	survivor.dropped.Store(survivor.opened.Load())
-	ns := r.proxy.nodes
-	ns.mu.Lock()
-	ns.pulse.Store(&pulse{at: time.Now().Add(-2 * shortestFreeze)})
-	ns.mu.Unlock()
-	r.dial(r.addr).do("INCR k", ":1")
-}
-
-func TestCallWaitsForAnElectionAfterAnOutageThatHasEndedUnseen(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, onlyCallsSweep)
-	r.beginOutage()
-	r.awaitQuiet()
-	r.nodes[0].term.Add(1)
-	c := r.dial(r.addr)
-	c.send("INCR k")
-	r.eventually("a new outage begins", func() bool { return time.Since(r.proxy.nodes.view().outage) < patience })
-	r.Down.Store(false)
-	c.expect(":1")
-}
-
-func TestReadinessCheckFindsTheLeader(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, onlyCallsSweep)
-	r.beginOutage()
-	r.awaitQuiet()
-	r.Down.Store(false)
-	r.eventually("the proxy is ready", r.proxy.Ready)
-}
-
-// onlyPort is the port of an unsharded cluster.
-type onlyPort struct{ Port }
-
-func (onlyPort) Self() link.Proxy {
-	return link.Proxy{Front: func() string { return "127.0.0.1:6380" }}
-}
-func (onlyPort) Cluster() link.History                         { return link.History{} }
-func (onlyPort) Admit(string, link.Status, link.History) error { return nil }
-
-func TestClusterClientsCallFollowsAProbe(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, func(cfg *Config, _ *resp.Config) {
-		cfg.quiet, cfg.Port = time.Hour, onlyPort{}
 	})
-	r.awaitQuiet()
-	r.nodes[0].term.Store(7) // as a new shard map would
-	r.dial(r.addr).do("PING", "+PONG")
-	if r.proxy.nodes.view().term != 7 {
-		t.Error("the proxy has answered by an old view")
-	}
+}
+
+func TestFailedCallFindsTheNewLeader(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.idle()
+		r.nodes[0].kill()
+		r.nodes[1].role.Store("leader")
+		r.dial(r.addr).takes("INCR k", ":1", 0, 5*ms)
+		time.Sleep(10 * ms)
+		if got := r.proxy.nodes.View().Leader.Status.Node; got != r.nodes[1].addr {
+			t.Errorf("%s leads", got)
+		}
+	})
+}
+
+func TestCallsAtAFollowerLookForTheLeader(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.nodes[0].role.Store("follower")
+		r.idle()
+		r.nodes[0].role.Store("leader")
+		r.dial(r.addr).do("INCR k", ":1")
+		time.Sleep(10 * ms)
+		if r.proxy.nodes.View().Leader == nil {
+			t.Error("the leader is not known")
+		}
+	})
+}
+
+func TestCallLeavesADeposedLeaderWithinOneSweep(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.idle()
+		r.nodes[1].delay.Store(int64(ms)) // the old leader answers first
+		r.atNextBatch(requestLost, func() {
+			r.nodes[1].term.Store(2)
+			r.nodes[1].role.Store("leader")
+			time.Sleep(patience)
+		})
+		c.takes("INCR k", ":1", 400*ms, 420*ms)
+	})
+}
+
+// Its late answer is from before the transfer.
+func TestSubscriberOutlivesATransfer(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		subscriber := r.dial(r.addr)
+		subscriber.do("SUBSCRIBE news", "* subscribe")
+		r.idle()
+		r.nodes[0].delay.Store(int64(50 * ms))
+		r.nodes[1].delay.Store(int64(ms))
+		r.nodes[1].term.Store(2)
+		r.nodes[1].role.Store("leader")
+		r.proxy.nodes.Hurry()
+		synctest.Wait()
+		r.nodes[0].role.Store("follower")
+		time.Sleep(time.Second)
+		subscriber.do("PING", "* pong")
+	})
+}
+
+func TestStoppingNodeGetsTimeToAnswer(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c, leader := r.dial(r.addr), r.nodes[0]
+		c.do("PING", "+PONG")
+		r.Disk.Lock()
+		c.send("INCR k")
+		synctest.Wait()
+		go leader.server.Drain(patience)
+		time.Sleep(200 * ms)
+		r.Disk.Unlock()
+		c.expect(":1")
+		wantBetween(t, "resends", r.proxy.stats.resends.Load(), 0, 0)
+	})
 }

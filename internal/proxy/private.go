@@ -9,7 +9,8 @@ import (
 
 	"limitd/internal/base/socket"
 	"limitd/internal/proxy/link"
-	"limitd/internal/proxy/pool"
+	"limitd/internal/proxy/timers"
+	"limitd/internal/proxy/watch"
 )
 
 // A session takes a connection from the private pool for a batch that would keep others waiting, or that
@@ -21,47 +22,47 @@ const maxSharedQueue = 4 << 10
 
 // private is a connection that one session has borrowed. The zero value is none.
 type private struct {
-	*upstream
-	node *node
+	*watch.Conn
+	node *watch.Node
 	used time.Time // when its last request began
 }
 
 func (c *private) discard() {
-	if c.upstream != nil {
-		c.node.private.Discard(c.upstream)
+	if c.Conn != nil {
+		c.node.Private.Discard(c.Conn)
 	}
 	*c = private{}
 }
 
 func (c *private) giveBack() {
-	if c.upstream != nil {
-		c.node.private.Put(c.upstream)
+	if c.Conn != nil {
+		c.node.Private.Put(c.Conn)
 	}
 	*c = private{}
 }
 
 // reuse reports whether the connection can take a request for n, and is open as far as this machine knows.
-func (c *private) reuse(n *node) bool {
-	if c.node != n || !n.private.Unpark(c.upstream) {
+func (c *private) reuse(n *watch.Node) bool {
+	if c.node != n || !n.Private.Unpark(c.Conn) {
 		return false
 	}
-	if c.greeting.Linked() && time.Since(c.used) >= pool.StaleAfter {
+	if c.Greeting.Linked() && time.Since(c.used) >= timers.PingAfter {
 		return false // a ping would become part of its transaction
 	}
-	return time.Since(c.used) < pool.CheckAfter || c.Open()
+	return time.Since(c.used) < timers.CheckAfter || c.Open()
 }
 
 // sendWaiting sends a batch that may wait, and reads s.reply.
 //
 // After a failover, all waiting calls need new connections, which can take longer than the timeout. So a call
 // first spends what is left of its own WAIT on that.
-func (s *session) sendWaiting(d *delivery, n *node, part *link.Part, deadline time.Time) error {
+func (s *session) sendWaiting(d *delivery, n *watch.Node, part *link.Part, deadline time.Time) error {
 	began := time.Now()
-	up, err := borrow(n.private, deadline)
+	up, err := borrow(n.Private, deadline)
 	queued := time.Since(began)
-	if queued > pool.CheckAfter && socket.CheckOpen(s.conn) == io.EOF {
+	if queued > timers.CheckAfter && socket.CheckOpen(s.conn) == io.EOF {
 		if err == nil {
-			n.private.Put(up)
+			n.Private.Put(up)
 		}
 		return unsent{errHungUp}
 	}
@@ -75,7 +76,7 @@ func (s *session) sendWaiting(d *delivery, n *node, part *link.Part, deadline ti
 		return err
 	}
 	s.own.discard()
-	s.own = private{upstream: up, node: n}
+	s.own = private{Conn: up, node: n}
 	part.Mode, part.Waited = link.MayWait, d.waited
 	err = s.exchange(d, runAlone(part, deadline), deadline)
 	s.own.giveBack()
@@ -83,16 +84,16 @@ func (s *session) sendWaiting(d *delivery, n *node, part *link.Part, deadline ti
 }
 
 // sendAttached sends a batch on a connection that has the session's state, and reads s.reply.
-func (s *session) sendAttached(d *delivery, to peer, part *link.Part, deadline time.Time) error {
+func (s *session) sendAttached(d *delivery, to watch.Peer, part *link.Part, deadline time.Time) error {
 	if len(part.Commands) > cap(s.request) && !s.hold(len(part.Commands)) {
 		return unsent{errBuffers}
 	}
-	if !s.own.reuse(to.node) {
+	if !s.own.reuse(to.Node) {
 		if err := s.attach(to, link.Attach, deadline); err != nil {
 			return err
 		}
 	}
-	if to.linked {
+	if to.Status.Linked() {
 		part.Left = timeLeft(deadline)
 	}
 	s.request = part.Request.Append(s.request[:0])
@@ -108,8 +109,8 @@ func (s *session) sendAttached(d *delivery, to peer, part *link.Part, deadline t
 // exchange sends a request on s.own and reads s.reply. It discards the connection after an error.
 func (s *session) exchange(d *delivery, request []byte, deadline time.Time) error {
 	s.own.used = time.Now()
-	s.own.send(request, deadline)
-	err := s.own.in.Reply(&s.reply, s.hold)
+	s.own.Send(request, deadline)
+	err := s.own.In.Reply(&s.reply, s.hold)
 	if err == link.ErrWaiting {
 		err = s.awaitReply(d)
 	}
@@ -128,52 +129,52 @@ func (s *session) needsPrivate() bool {
 // releasePrivate returns the session's connection after a batch, unless the next batch needs it too.
 func (s *session) releasePrivate() {
 	switch {
-	case s.own.upstream == nil:
+	case s.own.Conn == nil:
 	case s.own.node != s.home.Load():
 		s.own.discard()
-	case s.own.greeting.Linked() && !s.needsPrivate():
+	case s.own.Greeting.Linked() && !s.needsPrivate():
 		s.own.giveBack()
 		s.state.session = slices.Clone(s.state.session) // frees the room of keys that are no longer watched
 	default:
-		s.own.node.private.Park(s.own.upstream)
+		s.own.node.Private.Park(s.own.Conn)
 	}
 }
 
 // attach restores the session on a private connection, which becomes s.own. After an error, the old one remains.
-func (s *session) attach(to peer, mode link.Mode, deadline time.Time) error {
-	if s.own.node == to.node {
+func (s *session) attach(to watch.Peer, mode link.Mode, deadline time.Time) error {
+	if s.own.node == to.Node {
 		s.own.discard()
 	}
-	up, err := borrow(to.private, deadline)
+	up, err := borrow(to.Private, deadline)
 	if err != nil {
 		return err
 	}
 	err = s.logIn(up, mode, deadline)
 	if err == nil && len(s.state.session) > 0 {
-		up.send(link.AppendResume(nil, s.state.session, s.state.queue), deadline)
-		err = up.in.OK()
+		up.Send(link.AppendResume(nil, s.state.session, s.state.queue), deadline)
+		err = up.In.OK()
 	}
 	if err != nil {
-		to.private.Discard(up)
+		to.Private.Discard(up)
 		return unsent{err}
 	}
 	s.own.discard()
-	s.own = private{upstream: up, node: to.node, used: time.Now()}
+	s.own = private{Conn: up, node: to.Node, used: time.Now()}
 	return nil
 }
 
 // logIn gives a private connection the session's user.
-func (s *session) logIn(up *upstream, mode link.Mode, deadline time.Time) error {
-	if !up.greeting.Linked() {
+func (s *session) logIn(up *watch.Conn, mode link.Mode, deadline time.Time) error {
+	if !up.Greeting.Linked() {
 		if len(s.state.login) == 0 {
 			return nil
 		}
-		up.send(s.state.login, deadline)
-		return up.in.OK()
+		up.Send(s.state.login, deadline)
+		return up.In.OK()
 	}
 	part := link.Part{Mode: mode, ID: s.id, Token: s.token, Port: s.port, Login: s.state.login}
-	up.send(runAlone(&part, deadline), deadline)
-	err := up.in.Reply(&s.reply, s.hold)
+	up.Send(runAlone(&part, deadline), deadline)
+	err := up.In.Reply(&s.reply, s.hold)
 	if err == nil && s.reply.Outcome == link.Refused {
 		return link.ErrorReply(s.reply.Replies)
 	}
@@ -190,10 +191,10 @@ func runAlone(part *link.Part, deadline time.Time) []byte {
 // awaitReply reads the reply of a command that waits, for as long as its node is up. If the client hangs up
 // meanwhile, the node is told, so that it does not admit a call for nobody.
 func (s *session) awaitReply(d *delivery) error {
-	up, began := s.own.upstream, s.own.used
-	up.conn.SetDeadline(time.Time{})
-	s.overdue.start(&s.p.nodes.pace, patientSweeps, patientSweeps)
-	defer s.overdue.start(&s.p.nodes.pace, overdueAfter, hurriedSweeps)
+	up, began := s.own.Conn, s.own.used
+	up.Stream.SetDeadline(time.Time{})
+	s.overdue.Start(timers.PatientSweeps, timers.PatientSweeps)
+	defer s.overdue.Start(timers.Overdue, timers.HurriedSweeps)
 	var early []byte // what the client sends meanwhile
 	gone := make(chan bool, 1)
 	go func() {
@@ -206,11 +207,11 @@ func (s *session) awaitReply(d *delivery) error {
 		}
 		hungUp := err != nil && (!errors.Is(err, os.ErrDeadlineExceeded) || s.p.stopping.Load())
 		if hungUp {
-			up.closeWrite()
+			up.CloseWrite()
 		}
 		gone <- hungUp
 	}()
-	err := up.in.Reply(&s.reply, s.hold)
+	err := up.In.Reply(&s.reply, s.hold)
 	s.conn.SetReadDeadline(time.Now())
 	if <-gone {
 		s.own.discard()

@@ -6,50 +6,31 @@
 // borrows a connection only for that time. If the node fails, the session sends the same batch to another.
 // The leader's record of the slot makes the batch take effect once; see limiter/internal/slot.
 //
-// These files find the nodes:
+// Package watch says which nodes are up, and defines their states, outages, freezes and histories. Package
+// link has the protocol with the nodes, and package timers all durations. Only failure.go and scripts.go
+// interpret commands or replies.
 //
-//	pace.go       decides when to probe, dial and resolve
-//	addresses.go  resolves the names
-//	explore.go    dials each address to learn where it leads
-//	nodes.go      keeps each node's status and pools
-//	probe.go      asks a node for its status
-//	history.go    chooses the cluster to serve, if several answer
-//	port.go       follows the shard map instead, if there is one
-//	view.go       publishes which nodes are up and which one leads
-//	freeze.go     notices that the process has not been running
-//	upstream.go   one connection to a node
+// # The states of a batch
 //
-// These serve the clients:
+// Each batch begins in Waiting. Its patience is the timeout less timers.LastAttempts, or ends earlier when the
+// cluster is Down.
 //
-//	seats.go      the open sessions and their slots
-//	input.go      reads a client's commands
-//	session.go    answers a client, and keeps its state
-//	deliver.go    sends a batch until it is answered or the timeout is over
-//	standin.go    asks another shard while this one has no leader
-//	failure.go    answers with errors if no node does
-//	scripts.go    keeps the scripts that clients load in an outage
-//	group.go      sends batches on shared connections
-//	private.go    sends those that wait or are large
-//	relay.go      connections that cannot move, such as a subscriber's
+//	State    The session                            It changes to
+//	Waiting  waits until some node knows a leader   Sending then, or Last when its patience is over
+//	Sending  sends a copy, to the leader if it can  Answered, or Waiting if the attempt fails
+//	Last     asks any node to answer as it can      Answered, or Failed once it has tried all or the timeout is over
 //
-// Only failure.go and scripts.go interpret commands or replies. Package link has the protocol with the nodes.
+// In Last, a node without a leader answers with an error, or as a policy's on_error says. In Failed, the proxy
+// writes the errors itself, and the session ends. An error that no other node would cure also leads there.
+// With --sharded, another shard may answer in Waiting or Last; see standin.go. A command that cannot move,
+// such as SUBSCRIBE, ties the session to its node instead; see relay.go.
 //
-// # Terms
-//
-//   - A node is up while it answers the proxy's probes.
-//   - Each node has two pools. The shared one lends a connection for one round trip, and the private one
-//     for as long as a session needs it.
-//   - To give a node up is to close its borrowed connections, so that their batches go elsewhere.
-//   - A history is a cluster's ID and generation. The proxy serves one.
-//   - A batch is in doubt once a copy of it may have taken effect. Only an answer ends the doubt.
-//   - An outage is a time in which no node that is up knows a leader. If a batch times out in it,
-//     and none was decided meanwhile, the outage counts from shortly after that batch began.
-//   - A freeze is a time in which the process does not run, as between two invocations on AWS Lambda.
-//     It does not count towards an outage, a batch's timeout or a move to another history.
+// In any state, a batch is in doubt once a copy has left the proxy and no node has said that it had no effect.
+// Only an answer ends the doubt. Until then, its copies say so, it goes to no other history or shard, and its
+// error is INDOUBT.
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -62,45 +43,34 @@ import (
 
 	"limitd/internal/base/buffers"
 	"limitd/internal/base/socket"
-	"limitd/internal/client"
+	"limitd/internal/proxy/timers"
+	"limitd/internal/proxy/watch"
 )
 
 // Config configures a proxy.
 type Config struct {
-	// Targets returns the nodes' addresses. It is called again from time to time, to reload certificates.
-	Targets func() ([]client.Target, error)
-	// Lookup resolves a host name; nil: the system's resolver.
-	Lookup func(ctx context.Context, host string) ([]string, error)
-
-	Timeout         time.Duration // for the answer of a batch, not counting a command's own wait
-	MaxClients      int
-	MaxShared       int   // connections in the shared pool of one node
+	watch.Config
 	MaxRequestBytes int   // of one command
 	MaxBuffers      int64 // bytes of large commands, large replies and unread replies of all sessions
-	Log             *slog.Logger
-
-	// Watchful makes even an idle proxy probe ten times a second. The mirror's switch travels in the probes.
-	Watchful bool
 
 	// Port is set by package ports, and otherwise nil.
 	Port Port
 	// Sharded is --sharded, and needs Port. The proxy then serves no cluster without a map, lets other shards
 	// stand in, and reports an outage with BUSY.
 	Sharded bool
-
-	silence time.Duration // tests lengthen it, so that a busy machine gives no node up
-	quiet   time.Duration // tests lengthen quietSweeps, so that only calls cause sweeps
 }
 
 // DefaultConfig returns the values to start from. The bounds on sizes are a node's.
 func DefaultConfig() Config {
-	return Config{Timeout: 2500 * time.Millisecond, MaxClients: 4096, MaxShared: 256, MaxRequestBytes: 3 << 20, MaxBuffers: 256 << 20, Log: slog.Default()}
+	nodes := watch.Config{Timeout: 2500 * time.Millisecond, MaxClients: 4096, MaxShared: 256, Log: slog.Default()}
+	return Config{Config: nodes, MaxRequestBytes: 3 << 20, MaxBuffers: 256 << 20}
 }
 
 // Proxy serves Redis clients.
 type Proxy struct {
 	cfg     Config
-	nodes   *nodes
+	nodes   *watch.Watcher
+	groups  groups
 	seats   seats
 	buffers buffers.Budget
 	stats   stats
@@ -116,17 +86,15 @@ type Proxy struct {
 
 // New returns a proxy, or the error of cfg.Targets.
 func New(cfg Config) (*Proxy, error) {
-	targets, err := cfg.Targets()
+	p := &Proxy{cfg: cfg, groups: groups{made: time.Now(), open: map[groupKey]*group{}}}
+	nodes, err := watch.New(cfg.Config, cfg.Port, &p.seats)
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{cfg: cfg}
-	p.cfg.silence = cmp.Or(cfg.silence, defaultSilence)
-	p.cfg.quiet = cmp.Or(cfg.quiet, quietSweeps)
-	p.nodes = newNodes(&p.cfg, targets, &p.seats)
+	p.nodes = nodes
 	p.buffers.Max = cfg.MaxBuffers
-	p.logFailure.Interval = 10 * time.Second
-	p.logRefusal.Interval = 10 * time.Second
+	p.logFailure.Interval = timers.LogEvery
+	p.logRefusal.Interval = timers.LogEvery
 	return p, nil
 }
 
@@ -135,7 +103,7 @@ func New(cfg Config) (*Proxy, error) {
 func (p *Proxy) Serve(ctx context.Context, ln net.Listener) {
 	watching, stopWatching := context.WithCancel(context.Background())
 	var watcher sync.WaitGroup
-	watcher.Go(func() { p.nodes.run(watching) })
+	watcher.Go(func() { p.nodes.Run(watching) })
 	defer watcher.Wait()
 	defer stopWatching()
 	defer context.AfterFunc(ctx, func() { ln.Close() })()
@@ -147,7 +115,7 @@ func (p *Proxy) Serve(ctx context.Context, ln net.Listener) {
 		}
 		if err != nil { // such as too many open files
 			p.logRefusal.Do(func() { p.cfg.Log.Error("cannot accept a client", "error", err) })
-			time.Sleep(50 * time.Millisecond)
+			time.Sleep(timers.AcceptRetry)
 			continue
 		}
 		p.admit(socket.Wrap(conn))
@@ -164,7 +132,7 @@ func (p *Proxy) Serve(ctx context.Context, ln net.Listener) {
 }
 
 // Reload makes the proxy read its certificates now. Open connections stay.
-func (p *Proxy) Reload() { signal(p.nodes.reloadNow) }
+func (p *Proxy) Reload() { p.nodes.Reload() }
 
 // admit starts the session of a new client, or refuses it.
 func (p *Proxy) admit(conn net.Conn) {

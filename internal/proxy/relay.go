@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/watch"
 )
 
 // tie gives the session a connection for good, and then returns errRelay.
-func (s *session) tie(to peer, deadline time.Time) error {
-	if to.linked || !s.own.reuse(to.node) {
+func (s *session) tie(to watch.Peer, deadline time.Time) error {
+	if to.Status.Linked() || !s.own.reuse(to.Node) {
 		if err := s.attach(to, link.Tie, deadline); err != nil {
 			return err
 		}
@@ -22,17 +23,17 @@ func (s *session) tie(to peer, deadline time.Time) error {
 func (s *session) relay() error {
 	s.p.stats.relayed.Add(1)
 	defer s.p.stats.relayed.Add(-1)
-	up := s.own.upstream
-	up.conn.SetDeadline(time.Time{})
+	up := s.own.Conn
+	up.Stream.SetDeadline(time.Time{})
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		if _, err := up.conn.Write(s.in.buf); err == nil && !s.p.stopping.Load() {
-			pass(up.conn, s.conn)
+		if _, err := up.Stream.Write(s.in.buf); err == nil && !s.p.stopping.Load() {
+			pass(up.Stream, s.conn)
 		}
-		up.closeWrite() // the node answers what it has, and then closes
+		up.CloseWrite() // the node answers what it has, and then closes
 	}()
-	pass(&s.out, up.in)
+	pass(&s.out, up.In)
 	s.own.discard()
 	s.conn.SetReadDeadline(time.Now())
 	<-sent

@@ -125,7 +125,7 @@ func (s *session) asEval(command []byte) []byte {
 		return nil
 	}
 	kept := found.(*keptScript)
-	if len(s.p.nodes.view().led) > 0 && !kept.loading.Swap(true) {
+	if !s.p.nodes.View().InOutage() && !kept.loading.Swap(true) {
 		login := sessionState{login: s.state.login, loginHash: s.state.loginHash}
 		s.p.running.Go(func() { s.p.load(kept, login) })
 	}

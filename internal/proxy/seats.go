@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/watch"
 )
 
 // slot is a batch slot and the number of its present batch.
@@ -74,8 +75,8 @@ func (t *seats) each(do func(*session)) {
 	}
 }
 
-// roster returns the sessions that a node must remember.
-func (t *seats) roster(n *node) link.Roster {
+// Roster implements [watch.Sessions].
+func (t *seats) Roster(n *watch.Node) link.Roster {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	roster := link.NewRoster(len(t.all))
@@ -87,8 +88,8 @@ func (t *seats) roster(n *node) link.Roster {
 	return roster
 }
 
-// disconnect closes the connections of the sessions that a node has killed.
-func (t *seats) disconnect(n *node, killed []link.SessionID) {
+// Disconnect implements [watch.Sessions].
+func (t *seats) Disconnect(n *watch.Node, killed []link.SessionID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, id := range killed {
@@ -102,6 +103,6 @@ func (t *seats) disconnect(n *node, killed []link.SessionID) {
 }
 
 // uses reports whether n has answered the session's last batch, or has got its latest copy. s may be nil.
-func (s *session) uses(n *node) bool {
+func (s *session) uses(n *watch.Node) bool {
 	return s != nil && (s.home.Load() == n || s.trying.Load() == n)
 }

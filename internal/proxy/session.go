@@ -14,14 +14,13 @@ import (
 
 	"limitd/internal/base/buffers"
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/timers"
+	"limitd/internal/proxy/watch"
 	"limitd/internal/wire"
 )
 
-// The bounds of one session. They are a node's defaults.
 const (
-	writeTimeout = 5 * time.Second // for which a client may take none of its replies
-	outputBuffer = 8 << 20         // unread replies, above which no further command is sent
-	wholeWithin  = time.Minute     // for the rest of a large command
+	outputBuffer = 8 << 20 // unread replies, above which no further command is sent
 
 	// ownMemory is what a session may hold without counting against Config.MaxBuffers.
 	ownMemory = 64 << 10
@@ -55,10 +54,10 @@ type session struct {
 	begun      bool         // a batch has been answered
 	piped      bool         // the last replies were written while more of the client's pipeline was there
 
-	home      atomic.Pointer[node] // has answered the last batch
-	trying    atomic.Pointer[node] // has got the latest copy
+	home      atomic.Pointer[watch.Node] // has answered the last batch
+	trying    atomic.Pointer[watch.Node] // has got the latest copy
 	own       private
-	overdue   alarm
+	overdue   *watch.Alarm
 	stayUntil time.Time // after a failed move to the leader, when to try again
 
 	request  []byte     // memory of the next RL.BATCH
@@ -67,13 +66,13 @@ type session struct {
 }
 
 func newSession(p *Proxy, conn net.Conn) *session {
-	s := &session{p: p, conn: conn, in: newInput(p.cfg.MaxRequestBytes), answered: make(chan error, 1)}
+	s := &session{p: p, conn: conn, in: newInput(p.cfg.MaxRequestBytes), overdue: p.nodes.NewAlarm(), answered: make(chan error, 1)}
 	rand.Read(s.token[:])
 	if from, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		s.port = uint16(from.Port)
 	}
 	s.mem.Of = &p.buffers
-	s.out.Init(conn, &p.buffers, writeTimeout, outputBuffer)
+	s.out.Init(conn, &p.buffers, timers.ClientWrite, outputBuffer)
 	return s
 }
 
@@ -104,14 +103,11 @@ func (s *session) serve() {
 	linger(s.conn)
 }
 
-// lingerTime is how long a client has to read the last replies.
-const lingerTime = 100 * time.Millisecond
-
 // linger closes a connection. Closing it with unread input would reset it, and discard the last replies.
 func linger(conn net.Conn) {
 	defer conn.Close()
 	if c, ok := conn.(interface{ CloseWrite() error }); ok && c.CloseWrite() == nil {
-		conn.SetReadDeadline(time.Now().Add(lingerTime))
+		conn.SetReadDeadline(time.Now().Add(timers.Linger))
 		io.Copy(io.Discard, conn)
 	}
 }
@@ -120,7 +116,7 @@ func linger(conn net.Conn) {
 func (s *session) awaitInput() error {
 	if len(s.in.buf) >= link.MaxBatch { // the command holds shared memory
 		if s.wholeBy.IsZero() {
-			s.wholeBy = time.Now().Add(wholeWithin)
+			s.wholeBy = time.Now().Add(timers.ClientUpload)
 		}
 		return s.readUntil(s.wholeBy)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"limitd/internal/auth"
+	"limitd/internal/proxy/watch"
 	"limitd/resp"
 )
 
@@ -44,7 +45,6 @@ var connectionID = regexp.MustCompile(`id :\d+`)
 func TestClientNoticesNothing(t *testing.T) {
 	for seed := range *seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			t.Parallel()
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			commands := []string{"GET a", "AUTH secret"}
 			for range 300 {
@@ -52,30 +52,31 @@ func TestClientNoticesNothing(t *testing.T) {
 			}
 			commands = append(commands, "RESET", "AUTH secret", "MGET a b", "LRANGE al 0 -1", "SELECT 1", "MGET a b", "QUIT")
 
-			plain := newRig(t, withUsers)
-			want := converse(plain.dial(plain.nodes[0].direct), commands, nil)
+			simulate(t, withUsers, func(t *testing.T, r *rig) {
+				plain := newRig(t, withUsers)
+				want := converse(plain.dial(plain.nodes[0].direct), commands, nil)
 
-			r := newRig(t, withUsers)
-			var mu sync.Mutex
-			faults := rand.New(rand.NewPCG(seed, 2))
-			r.fate.Store(new(func([]byte) fate {
-				mu.Lock()
-				defer mu.Unlock()
-				return []fate{arrives, arrives, arrives, arrives, requestLost, replyLost}[faults.IntN(6)]
-			}))
-			// Each piece is read as a whole before the next is sent, so that failures fall between any two commands.
-			got := converse(r.dial(r.addr), commands, func(send func(commands int)) {
-				for sent := 0; sent < len(commands); {
-					before, n := r.nodes[0].batches.Load()+r.nodes[1].batches.Load(), min(1+rnd.IntN(2)*rnd.IntN(12), len(commands)-sent)
-					send(n)
-					sent += n
-					r.eventually("a batch", func() bool { return r.nodes[0].batches.Load()+r.nodes[1].batches.Load() > before })
+				var mu sync.Mutex
+				faults := rand.New(rand.NewPCG(seed, 2))
+				r.fate.Store(new(func([]byte) fate {
+					mu.Lock()
+					defer mu.Unlock()
+					return []fate{arrives, arrives, arrives, arrives, requestLost, replyLost}[faults.IntN(6)]
+				}))
+				// Each piece is read as a whole before the next is sent, so that failures fall between any two commands.
+				got := converse(r.dial(r.addr), commands, func(send func(commands int)) {
+					for sent := 0; sent < len(commands); {
+						before, n := r.nodes[0].batches.Load()+r.nodes[1].batches.Load(), min(1+rnd.IntN(2)*rnd.IntN(12), len(commands)-sent)
+						send(n)
+						sent += n
+						r.eventually("a batch", func() bool { return r.nodes[0].batches.Load()+r.nodes[1].batches.Load() > before })
+					}
+				})
+				wantReplies(t, got, want)
+				if r.proxy.stats.resends.Load() < 10 || r.nodes[1].batches.Load() == 0 {
+					t.Errorf("only %d batches were resent", r.proxy.stats.resends.Load())
 				}
 			})
-			wantReplies(t, got, want)
-			if r.proxy.stats.resends.Load() < 10 || r.nodes[1].batches.Load() == 0 {
-				t.Errorf("only %d batches were resent", r.proxy.stats.resends.Load())
-			}
 		})
 	}
 }
@@ -112,65 +113,70 @@ func converse(c *conn, commands []string, pace func(send func(commands int))) (r
 }
 
 func TestWatchSeesAChangeDuringAMove(t *testing.T) {
-	r := newRig(t, nil)
-	c, other := r.dial(r.addr), r.dial(r.nodes[0].direct)
-	c.do("WATCH k", "+OK")
-	c.do("MULTI", "+OK")
-	c.do("INCR k", "+QUEUED")
-	other.do("SET k 7", "+OK")
-	r.lose(requestLost, "EXEC")
-	c.do("EXEC", "*-1")
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c, other := r.dial(r.addr), r.dial(r.nodes[0].direct)
+		c.do("WATCH k", "+OK")
+		c.do("MULTI", "+OK")
+		c.do("INCR k", "+QUEUED")
+		other.do("SET k 7", "+OK")
+		r.lose(requestLost, "EXEC")
+		c.do("EXEC", "*-1")
 
-	// The transaction's own write must not abort its resend.
-	c.do("WATCH k", "+OK")
-	r.lose(replyLost, "EXEC")
-	c.send("MULTI", "INCR k", "EXEC", "GET k")
-	c.expect("+OK", "+QUEUED", "* :8", "8")
+		// The transaction's own write must not abort its resend.
+		c.do("WATCH k", "+OK")
+		r.lose(replyLost, "EXEC")
+		c.send("MULTI", "INCR k", "EXEC", "GET k")
+		c.expect("+OK", "+QUEUED", "* :8", "8")
+	})
 }
 
 func TestLargeTransactionMoves(t *testing.T) {
-	r := newRig(t, withUsers)
-	c := r.dial(r.addr)
-	c.do("AUTH secret", "+OK")
-	c.do("MULTI", "+OK")
-	for i := range 45 {
-		c.do(fmt.Sprintf("SET k%d %s", i, strings.Repeat("x", 60_000)), "+QUEUED")
-	}
-	r.lose(replyLost, "EXEC")
-	c.do("EXEC", "* +OK +OK")
-	c.do("DBSIZE", ":45")
-	r.eventually("the queue's memory is returned", func() bool { return r.proxy.buffers.Used() == 0 })
+	simulate(t, withUsers, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		c.do("AUTH secret", "+OK")
+		c.do("MULTI", "+OK")
+		for i := range 45 {
+			c.do(fmt.Sprintf("SET k%d %s", i, strings.Repeat("x", 60_000)), "+QUEUED")
+		}
+		r.lose(replyLost, "EXEC")
+		c.do("EXEC", "* +OK +OK")
+		c.do("DBSIZE", ":45")
+		r.eventually("the queue's memory is returned", func() bool { return r.proxy.buffers.Used() == 0 })
+	})
 }
 
 // A node with a shorter resp.max_pipeline ends the resend earlier than the first copy ended.
 func TestNodesThatDisagreeAboutABatchChargeOnce(t *testing.T) {
-	r := newRig(t, nil)
-	r.reconfigureFollower(resp.Config{MaxPipeline: 1}, resp.Standalone)
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.reconfigureFollower(resp.Config{MaxPipeline: 1}, resp.Standalone)
 
-	c := r.dial(r.addr)
-	r.lose(replyLost, "INCR")
-	c.send("PING", "INCR k", "INCR k")
-	c.expect("+PONG", "-INDOUBT", "-INDOUBT")
-	c.do("INCR k", ":3")
+		c := r.dial(r.addr)
+		r.lose(replyLost, "INCR")
+		c.send("PING", "INCR k", "INCR k")
+		c.expect("+PONG", "-INDOUBT", "-INDOUBT")
+		c.do("INCR k", ":3")
+	})
 }
 
 func TestAdministrativeChangeIsNotRepeated(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.dial(r.addr)
-	r.lose(replyLost, "RL.BAN")
-	c.do("RL.BAN ADD * user=a", "-INDOUBT a node failed")
-	r.lose(replyLost, "RL.BAN")
-	c.do("RL.BAN LIST", "* ")
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.lose(replyLost, "RL.BAN")
+		c.do("RL.BAN ADD * user=a", "-INDOUBT a node failed")
+		r.lose(replyLost, "RL.BAN")
+		c.do("RL.BAN LIST", "* ")
+	})
 }
 
 func TestRemovedPasswordEndsAMovingSession(t *testing.T) {
-	r := newSilenceRig(t, withUsers)
-	r.reconfigureFollower(resp.Config{Users: []resp.User{{Name: "default", Password: sha256.Sum256([]byte("new"))}}}, resp.Standalone)
+	simulate(t, withUsers, func(t *testing.T, r *rig) {
+		r.reconfigureFollower(resp.Config{Users: []resp.User{{Name: "default", Password: sha256.Sum256([]byte("new"))}}}, resp.Standalone)
 
-	c := r.dial(r.addr)
-	c.do("AUTH secret", "+OK")
-	r.nodes[0].silent.Store(true)
-	r.await("the leader is down", func(v *view) bool { return v.leader == nil })
-	c.send("INCR k")
-	c.expect("-WRONGPASS", "EOF")
+		c := r.dial(r.addr)
+		c.do("AUTH secret", "+OK")
+		r.nodes[0].silent.Store(true)
+		r.await("the leader is down", func(v *watch.View) bool { return v.Leader == nil })
+		c.send("INCR k")
+		c.expect("-WRONGPASS", "EOF")
+	})
 }

@@ -10,15 +10,14 @@ import (
 	"time"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/timers"
+	"limitd/internal/proxy/watch"
 )
-
-// standInEvery is how often a waiting batch looks for a stand-in, until one has seen it.
-const standInEvery = 50 * time.Millisecond
 
 // standIn is a node that knows the leader of another shard.
 type standIn struct {
-	*node
-	of *nodes
+	*watch.Node
+	of *watch.Watcher
 }
 
 // standIns returns them in a random order, which spreads the load.
@@ -27,9 +26,9 @@ func (p *Proxy) standIns() (all []standIn) {
 		return nil
 	}
 	for _, other := range p.cfg.Port.All() {
-		for _, n := range other.nodes.view().led {
-			if other != p && n.extended {
-				all = append(all, standIn{n.node, other.nodes})
+		for _, n := range other.nodes.View().Led {
+			if other != p && n.Status.Extended {
+				all = append(all, standIn{n.Node, other.nodes})
 			}
 		}
 	}
@@ -38,8 +37,8 @@ func (p *Proxy) standIns() (all []standIn) {
 }
 
 // mayUseStandIn is false for a batch in doubt, because only its own shard knows whether it was charged.
-func (s *session) mayUseStandIn(v *view) bool {
-	return s.p.cfg.Sharded && len(v.led) == 0 && s.doubt == 0
+func (s *session) mayUseStandIn(v *watch.View) bool {
+	return s.p.cfg.Sharded && v.InOutage() && s.doubt == 0
 }
 
 // askStandIn reports whether another shard has answered the batch, in s.reply. Unless last is set, it does not
@@ -55,8 +54,8 @@ func (s *session) askStandIn(d *delivery, last bool) bool {
 		return false
 	}
 	for _, other := range s.p.standIns() {
-		other.of.refresh() // see refreshIfNeeded
-		if s.sendShared(other.node, &part, time.Now().Add(lastAttempts)) == nil {
+		other.of.BeforeBatch()
+		if s.sendShared(other.Node, &part, time.Now().Add(timers.LastAttempts)) == nil {
 			d.shownToStandIn = true
 			if !last && bytes.Contains(s.reply.Replies, []byte("-WRONGPASS")) {
 				return false // a new password may not have reached that shard yet

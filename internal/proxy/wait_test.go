@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"bytes"
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/watch"
 	"limitd/internal/testutil/testenv"
 	"limitd/resp"
 )
@@ -40,63 +40,66 @@ func (r *rig) loseWaiting(f fate) <-chan link.Request {
 }
 
 func TestWaitIsChargedOnce(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.dial(r.addr)
-	r.loseWaiting(replyLost)
-	c.do("RL.TAKE k 2/1d WAIT 1s", "* :1 :2 :1")
-	c.do("RL.TAKE k 2/1d WAIT 1s", "* :1 :2 :0")
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.loseWaiting(replyLost)
+		c.do("RL.TAKE k 2/1d WAIT 1s", "* :1 :2 :1")
+		c.do("RL.TAKE k 2/1d WAIT 1s", "* :1 :2 :0")
+	})
 }
 
 func TestLateCopyOfADeniedWaitIsNotAdmitted(t *testing.T) {
-	r := newRig(t, nil)
-	c, direct := r.dial(r.addr), r.dial(r.nodes[0].direct)
-	c.do("RL.TAKE k 1/1d", "* :1")
-	copies := r.loseWaiting(requestLost)
-	c.do("RL.TAKE k 1/1d WAIT 20ms", "* :0")
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c, direct := r.dial(r.addr), r.dial(r.nodes[0].direct)
+		c.do("RL.TAKE k 1/1d", "* :1")
+		copies := r.loseWaiting(requestLost)
+		c.do("RL.TAKE k 1/1d WAIT 20ms", "* :0")
 
-	direct.do("DEL k", ":1")
-	first := <-copies
-	direct.Write(first.Append(nil))
-	direct.expect("+WAITING", "* ")
-	direct.do("EXISTS k", ":0")
+		direct.do("DEL k", ":1")
+		first := <-copies
+		direct.Write(first.Append(nil))
+		direct.expect("+WAITING", "* ")
+		direct.do("EXISTS k", ":0")
+	})
 }
 
 func TestWaitMovesWithEachFailure(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout = 3 * time.Second })
-	c, direct := r.dial(r.addr), r.dial(r.nodes[0].direct)
-	c.do("RL.TAKE k 1/1d", "* :1")
-	c.send("RL.TAKE k 1/1d WAIT 50s")
-	r.awaitWaiters(1, 0)
+	simulate(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout = 3 * time.Second }, func(t *testing.T, r *rig) {
+		c, direct := r.dial(r.addr), r.dial(r.nodes[0].direct)
+		c.do("RL.TAKE k 1/1d", "* :1")
+		c.send("RL.TAKE k 1/1d WAIT 50s")
+		r.awaitWaiters(1, 0)
 
-	// The old leader still answers probes, and does not know that it is deposed.
-	r.nodes[1].term.Store(2)
-	r.nodes[1].role.Store("leader")
-	r.awaitWaiters(0, 1)
-	r.nodes[0].role.Store("follower")
-	r.await("both nodes are up", func(v *view) bool { return len(v.led) == 2 })
+		// The old leader still answers probes, and does not know that it is deposed.
+		r.nodes[1].term.Store(2)
+		r.nodes[1].role.Store("leader")
+		r.awaitWaiters(0, 1)
+		r.nodes[0].role.Store("follower")
+		r.await("both nodes are up", func(v *watch.View) bool { return len(v.Led) == 2 })
 
-	time.Sleep(r.proxy.cfg.Timeout) // the wait must not count
-	r.nodes[1].server.Drain(patience)
-	r.awaitWaiters(1, 0)
-	direct.do("DEL k", ":1")
-	c.expect("* :1")
+		time.Sleep(r.proxy.cfg.Timeout) // the wait must not count
+		r.nodes[1].server.Drain(patience)
+		r.awaitWaiters(1, 0)
+		direct.do("DEL k", ":1")
+		c.expect("* :1")
+	})
 }
 
 func TestMovedWaitGoesOnWithWhatIsLeft(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.dial(r.addr)
-	c.do("RL.TAKE k 1/1d", "* :1")
-	copies := r.loseWaiting(replyLost)
-	c.do("RL.TAKE k 1/1d WAIT 300ms", "* :0")
-	<-copies
-	if waited := (<-copies).Waited; waited < 300*time.Millisecond {
-		t.Errorf("the resend has waited for %v", waited)
-	}
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		c.do("RL.TAKE k 1/1d", "* :1")
+		copies := r.loseWaiting(replyLost)
+		c.do("RL.TAKE k 1/1d WAIT 300ms", "* :0")
+		<-copies
+		if waited := (<-copies).Waited; waited < 300*time.Millisecond {
+			t.Errorf("the resend has waited for %v", waited)
+		}
 
-	direct := r.dial(r.nodes[0].direct)
-	direct.Write((&link.Request{Number: 1, Waited: time.Hour, Commands: encode("RL.TAKE k 1/1d WAIT 5m")}).Append(nil))
-	direct.expect("+WAITING", "* ")
+		direct := r.dial(r.nodes[0].direct)
+		direct.Write((&link.Request{Number: 1, Waited: time.Hour, Commands: encode("RL.TAKE k 1/1d WAIT 5m")}).Append(nil))
+		direct.expect("+WAITING", "* ")
+	})
 }
 
 func TestLongWaitRenewsTheTimeout(t *testing.T) {
@@ -115,41 +118,42 @@ func TestLongWaitRenewsTheTimeout(t *testing.T) {
 }
 
 func TestWaitEndsWithItsClient(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.dial(r.addr)
-	c.send("RL.TAKE k 1/1d", "RL.TAKE k 1/1d WAIT 50s")
-	c.expect("* :1")
-	r.awaitWaiters(1, 0)
-	c.send("PING")
-	c.Conn.(*net.TCPConn).CloseWrite()
-	c.expect("* :0", "+PONG", "EOF")
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		c.send("RL.TAKE k 1/1d", "RL.TAKE k 1/1d WAIT 50s")
+		c.expect("* :1")
+		r.awaitWaiters(1, 0)
+		c.send("PING")
+		c.closeWrite()
+		c.expect("* :0", "+PONG", "EOF")
+	})
 }
 
 func TestCallSpendsItsWaitOnGettingAConnection(t *testing.T) {
-	t.Parallel()
 	const timeout = 3 * time.Second
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout, cfg.MaxClients = timeout, 3 })
-	taken := map[*upstream]*node{}
-	for _, p := range r.proxy.nodes.view().led {
-		for range r.proxy.cfg.MaxClients {
-			up, err := p.private.Get(r.deadline())
-			testenv.Must(t, err)
-			taken[up] = p.node
+	simulate(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout, cfg.MaxClients = timeout, 3 }, func(t *testing.T, r *rig) {
+		taken := map[*watch.Conn]*watch.Node{}
+		for _, p := range r.proxy.nodes.View().Led {
+			for range r.proxy.cfg.MaxClients {
+				up, err := p.Private.Get(r.deadline())
+				testenv.Must(t, err)
+				taken[up] = p.Node
+			}
 		}
-	}
-	copies := r.loseWaiting(arrives)
-	patient, hasty, leaver := r.dial(r.addr), r.dial(r.addr), r.dial(r.addr)
-	leaver.send("RL.TAKE left 1/1d WAIT 50s")
-	leaver.Conn.(*net.TCPConn).CloseWrite()
-	patient.send("RL.TAKE a 1/1d WAIT 50s")
-	hasty.do("RL.TAKE b 1/1d WAIT 1s", "-CLUSTERDOWN")
-	for up, n := range taken {
-		n.private.Put(up)
-	}
-	patient.expect("* :1")
-	leaver.expect("-TRYAGAIN")
-	patient.do("EXISTS left", ":0")
-	if sent := <-copies; sent.Waited < time.Second {
-		t.Errorf("the node was told to subtract %v from WAIT", sent.Waited)
-	}
+		copies := r.loseWaiting(arrives)
+		patient, hasty, leaver := r.dial(r.addr), r.dial(r.addr), r.dial(r.addr)
+		leaver.send("RL.TAKE left 1/1d WAIT 50s")
+		leaver.closeWrite()
+		patient.send("RL.TAKE a 1/1d WAIT 50s")
+		hasty.do("RL.TAKE b 1/1d WAIT 1s", "-CLUSTERDOWN")
+		for up, n := range taken {
+			n.Private.Put(up)
+		}
+		patient.expect("* :1")
+		leaver.expect("-TRYAGAIN")
+		patient.do("EXISTS left", ":0")
+		if sent := <-copies; sent.Waited < time.Second {
+			t.Errorf("the node was told to subtract %v from WAIT", sent.Waited)
+		}
+	})
 }

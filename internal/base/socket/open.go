@@ -9,6 +9,9 @@ import (
 // CheckOpen returns an error if either side has closed the socket, or its read deadline has passed.
 // The error is io.EOF if the other side has hung up, and nothing is left to read.
 func CheckOpen(nc net.Conn) error {
+	if c, ok := nc.(interface{ HungUp() bool }); ok && c.HungUp() { // a connection in memory
+		return io.EOF
+	}
 	sock, ok := nc.(syscall.Conn)
 	if !ok {
 		return nil

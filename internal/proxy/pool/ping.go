@@ -3,15 +3,13 @@ package pool
 import (
 	"cmp"
 	"time"
+
+	"limitd/internal/proxy/timers"
 )
 
-// StaleAfter is the pause after which a connection must answer a ping before it is lent. A NAT may have
-// dropped it without telling either end, and a request would then wait for its whole timeout.
-const StaleAfter = time.Second
-
-// isStale needs p.mu.
+// isStale reports whether a connection must answer a ping before it is lent. It needs p.mu.
 func (p *Pool[C]) isStale(c idleConn[C]) bool {
-	return time.Since(c.since) >= StaleAfter || !c.since.After(p.suspended)
+	return time.Since(c.since) >= timers.PingAfter || !c.since.After(p.suspended)
 }
 
 // verify pings a borrowed connection. If the answer is overdue, the borrower moves on. The node may be

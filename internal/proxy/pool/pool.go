@@ -17,19 +17,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"limitd/internal/proxy/timers"
 )
 
-const (
-	// idleFor is how long a connection beyond the warm ones is kept unused.
-	idleFor = time.Minute
-	// CheckAfter is the pause after which a connection is checked before it is lent. A request that is
-	// written to a closed one would be in doubt, although no node has seen it.
-	CheckAfter = 100 * time.Millisecond
-)
-
-// Backoff returns the pause after so many failed dials in a row. It doubles from 100 ms to 1 s, less some jitter.
+// Backoff returns the pause after so many failed dials in a row. It doubles each time, less some jitter.
 func Backoff(failures int) time.Duration {
-	d := min(50*time.Millisecond<<min(failures, 5), time.Second)
+	d := min(timers.MinBackoff/2<<min(failures, 5), timers.MaxBackoff)
 	return d - rand.N(d/4)
 }
 
@@ -195,7 +189,7 @@ func (p *Pool[C]) lendOrQueue(deadline time.Time) (loan[C], *waiter[C]) {
 	for len(p.idle) > 0 {
 		last := p.idle[len(p.idle)-1]
 		p.idle = p.idle[:len(p.idle)-1]
-		if time.Since(last.since) < CheckAfter || last.conn.Open() {
+		if time.Since(last.since) < timers.CheckAfter || last.conn.Open() {
 			p.lent[last.conn] = true
 			return loan[C]{conn: last.conn, stale: p.isStale(last)}, nil
 		}
@@ -299,7 +293,7 @@ func (p *Pool[C]) Tidy() {
 	defer p.mu.Unlock()
 	extra := len(p.idle) + len(p.lent) - p.cfg.Warm()
 	p.idle = slices.DeleteFunc(p.idle, func(c idleConn[C]) bool {
-		needed := extra <= 0 || time.Since(c.since) < idleFor
+		needed := extra <= 0 || time.Since(c.since) < timers.Idle
 		if needed && p.ctx.Err() == nil && c.conn.Open() {
 			return false
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"limitd/internal/proxy/timers"
 )
 
 type conn struct{ closed, silent atomic.Bool }
@@ -94,7 +96,7 @@ func TestBurstGrowsThePoolSlowlyAndForAMinute(t *testing.T) {
 		}
 		r.want(handshake*3/2, 3, 3)
 		r.want(handshake, 3, 4)
-		r.want(idleFor-time.Second, 5, 5)
+		r.want(timers.Idle-time.Second, 5, 5)
 		r.want(3*tidyEvery, 2, 5)
 	})
 }
@@ -166,7 +168,7 @@ func TestFailedDialFailsOnlyThoseWhoCannotBeServed(t *testing.T) {
 		r.Discard(r.get(time.Minute, nil))
 		r.Put(second)
 		second.Close()
-		time.Sleep(CheckAfter)
+		time.Sleep(timers.CheckAfter)
 		r.get(time.Minute, errRefused)
 		r.refuse.Store(false)
 		r.want(2*tidyEvery, 2, 4)
@@ -175,7 +177,7 @@ func TestFailedDialFailsOnlyThoseWhoCannotBeServed(t *testing.T) {
 
 func TestDroppedConnectionsCostOnePing(t *testing.T) {
 	for _, makeStale := range []func(*rig){
-		func(*rig) { time.Sleep(StaleAfter) },
+		func(*rig) { time.Sleep(timers.PingAfter) },
 		func(r *rig) { r.Suspend(); r.Resume() },
 	} {
 		withPool(t, func(r *rig) {
@@ -199,7 +201,7 @@ func TestLateAnswerSavesAHandshake(t *testing.T) {
 		slow := r.get(0, nil)
 		slow.silent.Store(true)
 		r.Put(slow)
-		time.Sleep(StaleAfter)
+		time.Sleep(timers.PingAfter)
 		r.get(time.Second, ErrSilent)
 		slow.silent.Store(false)
 		r.get(time.Minute, nil)
@@ -213,7 +215,7 @@ func TestNodeThatStoppedUnnoticedGetsNoDial(t *testing.T) {
 			r.Put(c)
 			c.Close()
 		}
-		time.Sleep(StaleAfter)
+		time.Sleep(timers.PingAfter)
 		r.get(time.Second, ErrClosed)
 		r.want(time.Second, 0, 2)
 		r.get(time.Second, nil)

@@ -21,6 +21,7 @@ type conn struct {
 
 	unread          bytes.Buffer
 	closed          bool
+	ended           bool // it writes no more
 	readBy, writeBy time.Time
 }
 
@@ -47,7 +48,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		case c.unread.Len() > 0:
 			c.changed.Broadcast()
 			return c.unread.Read(b)
-		case c.peer.closed:
+		case c.peer.ended:
 			return 0, io.EOF
 		}
 		c.wait(c.readBy)
@@ -63,7 +64,7 @@ func (c *conn) Write(b []byte) (sent int, err error) {
 			return sent, net.ErrClosed
 		case passed(c.writeBy):
 			return sent, os.ErrDeadlineExceeded
-		case c.peer.closed:
+		case c.peer.closed, c.ended:
 			return sent, syscall.EPIPE
 		}
 		if n := min(window-c.peer.unread.Len(), len(b)-sent); n > 0 {
@@ -99,7 +100,22 @@ func (c *conn) change(f func()) error {
 }
 
 // Close ends the connection. The peer can still read what was written.
-func (c *conn) Close() error { return c.change(func() { c.closed = true }) }
+func (c *conn) Close() error { return c.change(func() { c.closed, c.ended = true, true }) }
+
+// CloseWrite ends only this direction.
+func (c *conn) CloseWrite() error { return c.change(func() { c.ended = true }) }
+
+// Quiet reports whether the connection is open, and neither input nor its end has arrived.
+func (c *conn) Quiet() (quiet bool) {
+	c.change(func() { quiet = !c.closed && !c.peer.ended && c.unread.Len() == 0 })
+	return quiet
+}
+
+// HungUp reports whether the next read would return io.EOF.
+func (c *conn) HungUp() (hungUp bool) {
+	c.change(func() { hungUp = c.peer.ended && c.unread.Len() == 0 })
+	return hungUp
+}
 
 func (c *conn) SetDeadline(t time.Time) error      { return c.change(func() { c.readBy, c.writeBy = t, t }) }
 func (c *conn) SetReadDeadline(t time.Time) error  { return c.change(func() { c.readBy = t }) }

@@ -25,7 +25,7 @@ func Join(client, server net.Conn, requests, replies Filter) {
 	defer server.Close()
 	go func() {
 		err := pump(server, client, requests)
-		if half, ok := server.(*net.TCPConn); ok && err == io.EOF {
+		if half, ok := server.(interface{ CloseWrite() error }); ok && err == io.EOF {
 			half.CloseWrite()
 		} else {
 			server.Close()

@@ -25,7 +25,7 @@ type Cluster struct {
 	FSM              *fsm.FSM
 	Down             atomic.Bool  // there is no quorum
 	DownFor          atomic.Int64 // for how many ns that has been so
-	Disk             sync.RWMutex // commits wait while a test has locked it
+	Disk             sync.Locker  // commits wait while a test has locked it
 	InDoubt          atomic.Bool  // the next entry takes effect, but the leader does not learn that
 	LastEntry        atomic.Bool  // the quorum is lost once the next entry is committed
 	LostReplies      atomic.Int32 // how many of the leader's next replies do not reach the follower
@@ -34,9 +34,15 @@ type Cluster struct {
 	elapsed atomic.Int64
 }
 
+// chanLock is a mutex that lets virtual time pass while somebody waits for it.
+type chanLock chan struct{}
+
+func (l chanLock) Lock()   { l <- struct{}{} }
+func (l chanLock) Unlock() { <-l }
+
 // New starts a cluster that stops with the test. configure may be nil.
 func New(t testing.TB, configure func(*limiter.Config)) *Cluster {
-	c, cfg := &Cluster{FSM: fsm.New(nil)}, limiter.DefaultConfig()
+	c, cfg := &Cluster{FSM: fsm.New(nil), Disk: make(chanLock, 1)}, limiter.DefaultConfig()
 	cfg.RequestTimeout, cfg.Voters = time.Minute, func() int { return 3 }
 	if configure != nil {
 		configure(&cfg)
@@ -86,8 +92,8 @@ func (n node) Begin() (fsm.Turn, error) {
 }
 
 func (n node) Commit(entry []byte) (uint64, fsm.Outcome) {
-	n.Disk.RLock()
-	defer n.Disk.RUnlock()
+	n.Disk.Lock()
+	defer n.Disk.Unlock()
 	index := n.FSM.Applied() + 1
 	outcome := n.FSM.Apply(&raft.Log{Index: index, Data: entry}).(fsm.Result).Outcome
 	if n.LastEntry.Swap(false) {

@@ -1,4 +1,4 @@
-package proxy
+package watch
 
 import (
 	"cmp"
@@ -6,19 +6,7 @@ import (
 	"time"
 
 	"limitd/internal/proxy/link"
-)
-
-const (
-	// firstChoiceWithin is how long a new proxy waits for further addresses to answer.
-	firstChoiceWithin = 500 * time.Millisecond
-	// majorityWaits is how long it does so once a history has most addresses. The rest may lead to its successor.
-	majorityWaits = 50 * time.Millisecond
-	// newFor is how long after its first choice a proxy still moves to a successor that answers late.
-	newFor = 10 * time.Second
-	// replacedAfter is for how long every listed address must have answered for one other history.
-	replacedAfter = 10 * time.Second
-	// abandonedAfter is for how long no listed address must have answered for the served history.
-	abandonedAfter = 30 * time.Second
+	"limitd/internal/proxy/timers"
 )
 
 // sighting is a history for which some node answers.
@@ -129,7 +117,7 @@ type chooser struct {
 	served    link.History // unknown until the first choice
 	guessed   bool         // it was chosen at the start without a majority, and has had none since
 	source    string       // of served, kept for when its nodes do not answer; see link.Status
-	newUntil  time.Time    // see newFor; zero once all addresses have answered
+	newUntil  time.Time    // see timers.LateSuccessor; zero once all addresses have answered
 	upgrading bool         // a node of 0.6.0 has answered before the first choice
 	leaving   bool         // if nothing changes, the proxy will move
 
@@ -175,8 +163,8 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	}
 	others := slices.DeleteFunc(slices.Clone(seen), func(x sighting) bool { return x.History == c.served || x.listed == 0 || !x.led })
 	leaderless := c.leaderless.lasted(timeout, now, !own.led)
-	replaced := c.replaced.lasted(replacedAfter, now, len(others) > 0 && others[0].listed == s.listed)
-	abandoned := c.abandoned.lasted(abandonedAfter, now, own.listed == 0)
+	replaced := c.replaced.lasted(timers.Replaced, now, len(others) > 0 && others[0].listed == s.listed)
+	abandoned := c.abandoned.lasted(timers.Abandoned, now, own.listed == 0)
 	successor := slices.IndexFunc(others, func(x sighting) bool { return x.succeeds(c.served) })
 	// A stranger at a few addresses is no replacement. It would admit calls from empty counts during an outage.
 	majority := len(others) > 0 && s.hasMajority(others[0])
@@ -203,7 +191,7 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 
 // chooseFirst takes the history with the most addresses. The first to answer may be a stranger at a reused address.
 func (c *chooser) chooseFirst(now time.Time, seen []sighting, s survey) {
-	waited := c.answered.lasted(firstChoiceWithin, now, len(seen) > 0)
+	waited := c.answered.lasted(timers.FirstChoice, now, len(seen) > 0)
 	c.upgrading = c.upgrading || s.unknown > 0
 	if len(seen) == 0 || seen[0].listed <= s.unknown {
 		return
@@ -212,7 +200,7 @@ func (c *chooser) chooseFirst(now time.Time, seen []sighting, s survey) {
 		return // the node that is restarting will break the tie
 	}
 	if s.hasMajority(seen[0]) {
-		waited = c.answered.lasted(majorityWaits, now, true)
+		waited = c.answered.lasted(timers.MajorityChoice, now, true)
 	}
 	if s.untried == 0 || waited {
 		c.choose(now, lastSuccessor(seen, breakTie(seen)), s)
@@ -223,7 +211,7 @@ func (c *chooser) chooseFirst(now time.Time, seen []sighting, s survey) {
 func (c *chooser) choose(now time.Time, x sighting, s survey) {
 	*c = chooser{served: x.History, source: x.source, guessed: !s.hasMajority(x)}
 	if !s.complete() {
-		c.newUntil = now.Add(newFor)
+		c.newUntil = now.Add(timers.LateSuccessor)
 	}
 }
 

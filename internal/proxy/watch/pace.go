@@ -1,0 +1,183 @@
+package watch
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"limitd/internal/base/osutil"
+	"limitd/internal/proxy/timers"
+)
+
+// stamp is the time of an event, for concurrent use. The zero value is never.
+type stamp struct{ at atomic.Int64 }
+
+var stampEpoch = time.Now()
+
+func (s *stamp) set()   { s.at.Store(int64(time.Since(stampEpoch))) }
+func (s *stamp) clear() { s.at.Store(0) }
+
+func (s *stamp) within(d time.Duration) bool {
+	at := time.Duration(s.at.Load())
+	return at != 0 && time.Since(stampEpoch)-at < d
+}
+
+// Hurry asks for one sweep.
+func (w *Watcher) Hurry() { w.sweepNow.send() }
+
+// HurryForCall is Hurry for a call that is kept waiting.
+func (w *Watcher) HurryForCall() {
+	w.called.set()
+	w.Hurry()
+}
+
+// watched reports whether calls have kept the view fresh.
+func (w *Watcher) watched() bool { return w.called.within(timers.Fresh) }
+
+func (w *Watcher) state() clusterState { return w.View().outage.state(time.Now(), w.watched()) }
+
+// keepSweeping makes the sweeps until ctx ends.
+func (w *Watcher) keepSweeping(ctx context.Context) {
+	for ctx.Err() == nil {
+		began := time.Now()
+		select {
+		case <-ctx.Done():
+		case <-time.After(w.sweep()):
+		case <-w.sweepNow:
+			osutil.Sleep(ctx, timers.HurriedSweeps-time.Since(began))
+		}
+	}
+}
+
+// sweep wakes the goroutines that probe, dial and resolve. It returns the longest time until the next sweep.
+func (w *Watcher) sweep() time.Duration {
+	w.lock()
+	defer w.mu.Unlock()
+	w.planRecheck()
+	w.resolveNow.send()
+	for _, n := range w.nodes {
+		n.wake.send()
+	}
+	for _, a := range w.addresses {
+		a.wake.send()
+		a.dial.leaderless++
+		if w.View().Leader != nil {
+			a.dial.leaderless = 0
+		}
+	}
+	switch {
+	case w.cfg.Watchful:
+		return timers.HurriedSweeps
+	case w.history.leaving: // so that all proxies move at about the same time, after many samples
+		return timers.PatientSweeps
+	case w.state() == electing: // two elections must not pass for one long outage
+		return min(w.cfg.Timeout/3, timers.QuietSweeps)
+	}
+	return timers.QuietSweeps*4/5 + rand.N(timers.QuietSweeps*2/5) // proxies that have started together drift apart
+}
+
+// BeforeBatch must precede each batch. The view may be seconds old, which normally costs a hop or a
+// resend at worst. In two cases it would cost an error, so the batch first waits for a fresh one.
+func (w *Watcher) BeforeBatch() {
+	switch {
+	case w.port != nil: // the reply may name a shard whose port the proxy has yet to open
+		w.refresh()
+	case w.View().Leader != nil:
+	case w.state() == stale: // the outage may be over
+		w.refresh()
+	default:
+		w.HurryForCall()
+	}
+}
+
+// refresh asks for a sweep. It waits for the result, unless other calls have kept the view fresh.
+func (w *Watcher) refresh() {
+	w.refreshing <- struct{}{}
+	defer func() { <-w.refreshing }()
+	defer w.called.set()
+	w.Hurry()
+	if w.watched() {
+		return
+	}
+	began := time.Now()
+	for pause := time.Millisecond; !w.sweptSince(began.Add(-timers.HurriedSweeps)); pause += pause / 2 {
+		v, patience := w.View(), timers.Refresh
+		if v.InOutage() && v.NodesUp > 0 {
+			patience = timers.BriefRefresh
+		}
+		left := min(patience, w.cfg.Timeout/4) - time.Since(began)
+		if left <= 0 {
+			return
+		}
+		time.Sleep(min(pause, left))
+	}
+}
+
+// sweptSince reports whether a node has confirmed a leader since a time, or else all addresses have been tried.
+func (w *Watcher) sweptSince(t time.Time) bool {
+	w.lock()
+	defer w.mu.Unlock()
+	if best := w.View().BestInformed(); best != nil {
+		return best.probed.After(t)
+	}
+	for _, a := range w.addresses {
+		heard := (a.last.answers() || a.last.is(refused)) && a.last.probed.After(t)
+		failed := a.err != nil && !w.dialIsDue(a)
+		if !heard && !failed {
+			return false
+		}
+	}
+	return w.resolved.After(t.Add(-timers.ResolveSoon))
+}
+
+// Alarm asks for sweeps while a session waits.
+type Alarm struct {
+	w     *Watcher
+	mu    sync.Mutex
+	timer *time.Timer
+	every time.Duration // 0: stopped
+}
+
+// NewAlarm returns one that is stopped.
+func (w *Watcher) NewAlarm() *Alarm { return &Alarm{w: w} }
+
+// StartForBatch starts the alarm of a new batch. After a pause it is patient, because the connection is pinged first.
+func (a *Alarm) StartForBatch() {
+	if a.w.batch.within(timers.PingAfter) {
+		a.Start(timers.Overdue, timers.HurriedSweeps)
+	} else {
+		a.Start(timers.PatientSweeps, timers.PatientSweeps)
+	}
+	a.w.batch.set()
+}
+
+// Start sets the time until the first sweep, and between the further ones.
+func (a *Alarm) Start(after, every time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.every = every
+	if a.timer == nil {
+		a.timer = time.AfterFunc(after, a.ring)
+	} else {
+		a.timer.Reset(after)
+	}
+}
+
+func (a *Alarm) ring() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.every > 0 {
+		a.w.HurryForCall()
+		a.timer.Reset(a.every)
+	}
+}
+
+// Stop ends what Start has begun.
+func (a *Alarm) Stop() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.every = 0
+	a.timer.Stop()
+}

@@ -1,0 +1,116 @@
+package watch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"limitd/internal/base/osutil"
+	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/timers"
+)
+
+var errSilent = errors.New("no answer within " + timers.Silence.String())
+
+// watch probes a node in each sweep, until ctx ends. It uses the latest connection that has led to the node.
+func (w *Watcher) watch(ctx context.Context, n *Node, conn *Conn) {
+	defer func() { conn.Close() }()
+	var err error
+	var rostered time.Time
+	for ctx.Err() == nil {
+		var status link.Status
+		var killed []link.SessionID
+		sent := time.Now()
+		if err == nil || err == errSilent { // after any other error, the connection is broken
+			var roster link.Roster
+			if sent.Sub(rostered) >= timers.Roster {
+				roster, rostered = w.sessions.Roster(n), sent
+			}
+			status, killed, err = conn.probe(w.self, roster)
+			if err == nil && roster != nil {
+				n.tidy()
+			}
+		}
+		if ctx.Err() == nil {
+			w.note(n, sent, time.Since(conn.asked), status, err)
+			w.sessions.Disconnect(n, killed)
+		}
+		select {
+		case <-ctx.Done():
+		case <-n.wake:
+		case fresh := <-n.fresh:
+			conn.Close()
+			conn, err = fresh, nil
+		}
+	}
+}
+
+// note records the result of a probe that was sent at a time.
+func (w *Watcher) note(n *Node, sent time.Time, mute time.Duration, status link.Status, err error) {
+	w.lock()
+	defer w.mu.Unlock()
+	if err != nil {
+		status = n.status
+	}
+	state, err := w.stateAfter(n, sent, status, err)
+	healthChanged := fmt.Sprint(err) != fmt.Sprint(n.err)
+	if healthChanged && state != up {
+		w.cfg.Log.Warn("node is down", "node", n.addr(), "id", status.Node, "error", err)
+	} else if healthChanged {
+		w.cfg.Log.Info("node is up", "node", n.addr(), "id", status.Node)
+	}
+	n.status.Gauges = status.Gauges // they need no new view
+	changed := healthChanged || status != n.status
+	if n.state == up && state != up {
+		n.failed = sent
+	}
+	if state == silent || (healthChanged && state != up) { // a dial may be due before the next sweep
+		for _, a := range w.addresses {
+			a.wake.send()
+		}
+	}
+	n.mute = max(mute, n.Shared.Overdue())
+	n.state, n.err = state, err
+	n.status, n.probed = status, sent
+	n.wasLed = n.wasLed || status.Role != link.Leaderless
+	if changed {
+		w.publish()
+	}
+	switch {
+	case state == up:
+		n.Shared.NodeAnswered(sent)
+		n.Private.NodeAnswered(sent)
+		if !w.history.serves(status.History) { // subscribers and waiting calls must leave it too
+			n.Private.Suspend()
+		}
+	case state == deposed, time.Since(n.failed) >= timers.Silence:
+		n.giveUp()
+	}
+}
+
+// stateAfter returns the state that a probe's result gives a node, and the reason for any but up. It needs w.mu.
+func (w *Watcher) stateAfter(n *Node, sent time.Time, status link.Status, err error) (nodeState, error) {
+	switch {
+	case err == errSilent:
+		return silent, err
+	case err != nil:
+		return broken, osutil.Cause(err)
+	case w.isDeposed(status, sent):
+		return deposed, errDeposed
+	case w.port != nil:
+		if err := w.port.Admit(n.via.Load().target, status, w.history.served); err != nil {
+			return refused, err
+		}
+	}
+	return up, nil
+}
+
+// isDeposed compares terms, which it can only within one history.
+func (w *Watcher) isDeposed(status link.Status, asked time.Time) bool {
+	leader := w.View().Leader
+	if leader == nil || status.Role != link.Leader || !w.history.serves(status.History) {
+		return false
+	}
+	return status.Term < leader.status.Term && !asked.Before(w.leaderSince)
+}

@@ -1,0 +1,113 @@
+package watch
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"limitd/internal/proxy/link"
+)
+
+// Peer is a node that is up, as a view has it.
+type Peer struct {
+	*Node
+	Status  *link.Status // as it was then
+	Refuses bool         // the last new connection to its address has failed
+}
+
+// View is what is known of the nodes at one moment. It must not be modified.
+type View struct {
+	History   link.History // that is served; the view has no node of another
+	Histories int          // for which some node answers
+	NodesUp   int
+	Leader    *Peer           // nil if none of the nodes leads
+	Led       []Peer          // the leader, and the followers that know one
+	Outdated  chan struct{}   // closed when there is a newer view
+	NodeUp    context.Context // ends when this view or a later one has a node
+
+	survivors []Peer // of the nodes that know no leader, those that can answer best
+	older     []Peer // nodes of a release without RL.BATCH
+	term      uint64 // the highest that a node of the history has reported
+	outage    outage
+	err       error // why some node is down
+}
+
+// InOutage reports whether the cluster is in any state but Led.
+func (v *View) InOutage() bool { return !v.outage.began.IsZero() }
+
+// ElectingUntil returns when batches stop waiting for the end of an outage.
+func (v *View) ElectingUntil() time.Time { return v.outage.began.Add(v.outage.patience) }
+
+// Candidates returns the nodes that can answer best.
+func (v *View) Candidates() []Peer {
+	if v.InOutage() {
+		return v.survivors
+	}
+	return v.Led
+}
+
+// Cause explains why there are no candidates.
+func (v *View) Cause() error { return cmp.Or(v.err, errNotProbed) }
+
+// ForNewSessions returns the view for a session that has no state yet. Only that can be relayed to an
+// older node, and only as the last choice, because the connection then ends with that node.
+func (v *View) ForNewSessions() *View {
+	if !v.InOutage() || len(v.older) == 0 {
+		return v
+	}
+	relaying := *v
+	relaying.Led = v.older
+	relaying.outage = outage{}
+	return &relaying
+}
+
+// BestInformed returns the leader, or else a node that knows one, or nil.
+func (v *View) BestInformed() *Peer {
+	if v.Leader == nil && len(v.Led) > 0 {
+		return &v.Led[0]
+	}
+	return v.Leader
+}
+
+// add adds a node that is up. before is the previous view's leader.
+func (v *View) add(n *Node, before *Peer) {
+	st := n.status
+	p := Peer{Node: n, Status: &st, Refuses: n.via.Load().err != nil}
+	v.NodesUp++
+	v.term = max(v.term, st.Term)
+	switch {
+	case st.Older:
+		v.older = append(v.older, p)
+	case st.Role == link.Leaderless:
+		v.survivors = slices.DeleteFunc(v.survivors, func(other Peer) bool { return other.knowledge() < n.knowledge() })
+		if len(v.survivors) == 0 || v.survivors[0].knowledge() == n.knowledge() {
+			v.survivors = append(v.survivors, p)
+		}
+	default:
+		v.Led = append(v.Led, p)
+		if st.Role == link.Leader && leadsRather(n, v.Leader, before) {
+			v.Leader = &p
+		}
+	}
+}
+
+// knowledge ranks the nodes without a leader. To answer by on_error, a node needs the policies.
+func (n *Node) knowledge() int {
+	switch {
+	case n.wasLed:
+		return 2
+	case n.status.History.Known(), !n.status.Linked(): // it may have restarted, and be unable to apply its log
+		return 1
+	}
+	return 0 // it is empty
+}
+
+// leadsRather reports whether n is a better choice than the other node that claims to lead, which may be
+// nil. Equal terms mean two addresses of one older node, and the sessions then stay where they are.
+func leadsRather(n *Node, other, before *Peer) bool {
+	if other == nil || n.status.Term > other.status.Term {
+		return true
+	}
+	return n.status.Term == other.status.Term && before != nil && before.Node == n
+}
