@@ -55,7 +55,6 @@ type delivery struct {
 	shownToStandIn bool // another shard has seen the batch
 
 	frozenBefore, frozen time.Duration // the freezes before the delivery, and during it
-	decidedBefore        uint64        // Proxy.decided before the delivery
 }
 
 // notCounting postpones the deadline by a command's own wait. After a wait of more than the timeout, the next
@@ -77,7 +76,6 @@ func (s *session) deliver() error {
 	if d.size == 0 {
 		d.size = len(s.in.batch())
 	}
-	d.decidedBefore = s.p.decided.Load()
 	s.p.nodes.BeforeBatch()
 	s.overdue.StartForBatch()
 	defer s.overdue.Stop()
@@ -94,16 +92,15 @@ func (s *session) deliver() error {
 		if err == nil && last {
 			s.p.stats.timeouts.Add(1)
 		}
-		if err == nil && (s.reply.Outcome == link.Decided || s.unnumbered) {
-			s.p.decided.Add(1)
+		if err == nil && s.reply.Outcome == link.Decided {
+			s.p.nodes.NoteDecided()
 		}
 		if err == nil || err == errRelay {
 			s.settleAt(to.Node)
 			return err
 		}
-		if err != errRenumber {
-			s.p.nodes.HurryForCall()
-		}
+		s.skipFreezes(&d)
+		s.p.nodes.HurryForCall()
 		if last {
 			lastFailures++
 		}
@@ -114,7 +111,6 @@ func (s *session) deliver() error {
 			s.stayUntil = time.Now().Add(timers.StayHome)
 			final = false
 		}
-		s.skipFreezes(&d)
 		if final || triedAll || time.Until(d.deadline) <= pause {
 			return err
 		}
@@ -167,13 +163,12 @@ func (s *session) awaitLeader(d *delivery) (v *watch.View, last, answered bool) 
 		if v.InOutage() {
 			left = min(left, time.Until(v.ElectingUntil()))
 		}
-		if left <= 0 && s.sawNoProgress(d) {
-			s.p.nodes.NoteNoProgress(d.deadline.Add(timers.Detection - s.p.cfg.Timeout))
-		}
 		last = left <= 0
+		if last && d.frozen == 0 {
+			s.p.nodes.NoteTimeout(s.p.cfg.Timeout - time.Until(d.deadline))
+		}
 		if s.mayUseStandIn(v) && (last || !d.shownToStandIn) {
 			answered = s.askStandIn(d, last)
-			left = min(left, timers.LongestRetry)
 		}
 		if answered && last {
 			s.p.stats.timeouts.Add(1)
@@ -189,11 +184,6 @@ func (s *session) awaitLeader(d *delivery) (v *watch.View, last, answered bool) 
 	}
 }
 
-// sawNoProgress reports whether a delivery has spent all its time on a cluster that decided nothing.
-func (s *session) sawNoProgress(d *delivery) bool {
-	return !d.mayWait && d.waited == 0 && d.frozen == 0 && s.p.decided.Load() == d.decidedBefore
-}
-
 func (s *session) endOfPatience(d *delivery) time.Time {
 	return d.deadline.Add(timers.Patience(s.p.cfg.Timeout) - s.p.cfg.Timeout)
 }
@@ -206,6 +196,7 @@ func (s *session) skipFreezes(d *delivery) {
 	} else if frozen > d.frozen {
 		// notCounting may already have skipped the same time.
 		d.deadline = time.Now().Add(min(time.Until(d.deadline)+frozen-d.frozen, s.p.cfg.Timeout))
+		s.p.nodes.BeforeBatch() // an outage from before the freeze may be over
 	}
 	d.frozen = frozen
 }

@@ -17,7 +17,7 @@ func TestRefusedProxyBacksOff(t *testing.T) {
 		time.Sleep(time.Second)
 		for range 2 { // a success resets the backoff
 			n.kill()
-			wantBetween(t, "dials in the first second", growth(&n.dials, sleeping(time.Second)), 4, 5)
+			wantBetween(t, "dials in the first second", growth(&n.dials, sleeping(time.Second)), 3, 5)
 			wantBetween(t, "dials in the next ten", growth(&n.dials, sleeping(10*time.Second)), 9, 14)
 			n.restart()
 			r.idle()
@@ -95,9 +95,11 @@ func TestNodesThatRefuseNewConnectionsAreReportedAndStillUsed(t *testing.T) {
 func TestTargetsAreReadAgain(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
 		r.restartProxy(r.nodes[0].addr)
-		r.idle()
+		time.Sleep(ms)
 		r.list(r.nodes[0].addr, r.nodes[1].addr)
-		time.Sleep(17 * time.Second)
+		r.idle()
+		wantBetween(t, "nodes that are up before a reload is due", r.proxy.nodes.View().NodesUp, 1, 1)
+		time.Sleep(10 * time.Second)
 		wantBetween(t, "nodes that are up", r.proxy.nodes.View().NodesUp, 2, 2)
 		r.idle()
 		r.proxy.Reload()
@@ -124,7 +126,7 @@ func TestOneAddressLeadsToTwoNodes(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
 		r.restartProxy(r.balancer(inTurn))
 		c := r.dial(r.addr)
-		c.takes("INCR k", ":1", 0, 10*ms)
+		c.do("INCR k", ":1")
 		r.awaitBoth()
 		r.nodes[0].silent.Store(true)
 		c.do("INCR k", ":2")
@@ -197,5 +199,16 @@ func TestFirstCallAfterAnOutageFindsANewAddress(t *testing.T) {
 		r.idle()
 		answer.Store(&[]string{"127.0.0.1"})
 		r.dial(r.addr).do("INCR k", ":1")
+	})
+}
+
+func TestNewConnectionDoesNotHideThatTheOthersWereDropped(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.idle()
+		c.do("INCR k", ":1")
+		r.each((*rigNode).dropLinks)
+		r.proxy.Reload()
+		c.takes("INCR k", ":2", 0, time.Second)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -82,6 +83,7 @@ func TestWithoutANodeTheProxyAnswersUntilOneReturns(t *testing.T) {
 		}))
 		sent.send("INCR k", "INCR k")
 		sent.expect("-INDOUBT no node has answered", "-INDOUBT")
+		sent.do("INCR k", "-BUSY retry this command alone")
 		r.await("both nodes are down", func(v *watch.View) bool { return v.InOutage() })
 		unsent.do("MULTI", "-CLUSTERDOWN no node has answered")
 		unsent.do("INCR k", "-CLUSTERDOWN no node has answered")
@@ -170,8 +172,8 @@ func TestOnlyNewSessionsAreRelayedToAnOlderNode(t *testing.T) {
 		begun := r.dial(r.addr)
 		begun.do("INCR k", ":1")
 
-		r.Down.Store(true)
-		r.await("the outage is known", func(v *watch.View) bool { return v.InOutage() })
+		r.atNextBatch(requestLost, func() { r.Down.Store(true) })
+		r.dial(r.addr).do("INCR k", "-INDOUBT") // the older node would not know it for a resend
 		begun.do("INCR k", "-CLUSTERDOWN no leader is known")
 		r.dial(r.addr).do("ROLE", "* sentinel")
 	})
@@ -203,5 +205,38 @@ func TestLibraryThatStartsInAnOutageGetsItsScriptsHash(t *testing.T) {
 		c.do("SCRIPT LOAD return", sha)
 		c.do("SCRIPT LOAD invalid(", "-CLUSTERDOWN")
 		c.do("EVALSHA "+sha+" 0", "-CLUSTERDOWN")
+	})
+}
+
+func TestEachCommandOfALongPipelineGetsItsError(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.loseAll()
+		c := r.dial(r.addr)
+		c.send(slices.Repeat([]string{"INCR k"}, 5000)...)
+		c.expect(slices.Repeat([]string{"-"}, 5000)...)
+		c.expectClose()
+		wantBetween(t, "copies", r.nodes[0].batches.Load()+r.nodes[1].batches.Load(), 40, 60)
+	})
+}
+
+func TestKilledSessionRunsNoFurtherCommand(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.idle()
+		c.send("CLIENT ID")
+		r.dial(r.nodes[0].direct).do("CLIENT KILL ID "+c.reply()[1:], ":1")
+		c.do("INCR k", "EOF")
+		r.dial(r.addr).do("INCR k", ":1")
+	})
+}
+
+func TestSubscribersDoNotEachDialANodeThatRefuses(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.nodes[0].refuses.Store(true)
+		wantBetween(t, "dials", growth(&r.nodes[0].dials, func() {
+			for range 10 {
+				r.dial(r.addr).do("SUBSCRIBE news", "* subscribe")
+			}
+		}), 1, 2)
 	})
 }

@@ -2,7 +2,10 @@ package proxy
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"limitd/internal/proxy/watch"
 )
 
 func TestFreezeDuringABatch(t *testing.T) {
@@ -70,5 +73,57 @@ func TestOnlyRunningTimeMovesTheProxy(t *testing.T) {
 				t.Fatalf("after invocation %d, moved is %v", i, moved)
 			}
 		}
+	})
+}
+
+func TestFreezeIsNoPartOfTheWaitForALeader(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.each((*rigNode).kill)
+		c.send("INCR k")
+		time.Sleep(500 * ms)
+		r.freeze(5 * time.Second)
+		time.Sleep(500 * ms)
+		r.each((*rigNode).restart)
+		c.expect(":1")
+	})
+}
+
+func TestBatchThatAFreezeHasEndedDoesNotDateAnOutage(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.nodes[1].kill()
+		r.nodes[0].cutOff.Store(true)
+		r.await("the outage is known", (*watch.View).InOutage)
+		r.dial(r.addr).send("INCR a")
+		synctest.Wait()
+		r.freeze(time.Hour)
+		r.nodes[0].kill()
+		r.dial(r.addr).takes("INCR k", "-CLUSTERDOWN", waitsFor, waitsFor+10*ms)
+	})
+}
+
+func TestFreezeDuringAWaitIsSkippedOnce(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		c.do("RL.TAKE k 1/1d", "* :1")
+		c.send("RL.TAKE k 1/1d WAIT 50s")
+		r.awaitWaiters(1, 0)
+		r.loseAll()
+		r.freeze(20 * time.Second)
+		thawed := time.Now()
+		c.expect("-INDOUBT")
+		wantBetween(t, "the time until the error", time.Since(thawed), 0, 2500*ms)
+	})
+}
+
+func TestLastAttemptThatAFreezeInterruptsFindsTheLeader(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.beginOutage()
+		r.atNextBatch(requestLost, func() {
+			r.Down.Store(false)
+			r.each(func(n *rigNode) { n.delay.Store(int64(10 * ms)) })
+			r.freeze(20 * time.Second)
+		})
+		r.dial(r.addr).do("INCR k", ":1")
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"limitd/internal/proxy/link"
 	"limitd/internal/proxy/timers"
 	"limitd/resp"
 )
@@ -61,8 +62,31 @@ func TestOddMemberLeavesItsGroupUnharmed(t *testing.T) {
 				if tc.oddReply != "" {
 					clients[1].expect(tc.oddReply)
 				}
+				wantBetween(t, "resends", r.proxy.stats.resends.Load(), 0, 1)
 				wantBetween(t, "batches that shared a request", r.proxy.stats.grouped.Load(), 3, 3)
 			})
 		})
+	}
+}
+
+func TestResendsTravelAlone(t *testing.T) {
+	simulate(t, oneConnection, func(t *testing.T, r *rig) {
+		clients := []*conn{r.loggedIn(r.addr), r.loggedIn(r.addr)}
+		r.nodes[1].kill()
+		r.idle()
+		r.lose(replyLost, "INCR")
+		r.sendAsGroup(clients, "INCR a", "INCR b")
+		for _, c := range clients {
+			c.expect(":1")
+		}
+		wantBetween(t, "batches that shared a request", r.proxy.stats.grouped.Load(), 2, 2)
+	})
+}
+
+func TestOnlyBatchesWithLikeDeadlinesShareAGroup(t *testing.T) {
+	gs, now := groups{open: map[groupKey]*group{}}, time.Now()
+	opens := func(later time.Duration) bool { return gs.join(groupKey{}, nil, new(link.Part), now.Add(later)) != nil }
+	if !opens(0) || opens(10*ms) || !opens(time.Second) {
+		t.Error("want the first two batches in one group, and the third in another")
 	}
 }

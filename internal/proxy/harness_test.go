@@ -178,7 +178,18 @@ func (r *rig) dialNode(ctx context.Context, addr string) (watch.Socket, error) {
 	}
 	c, err := r.net.Dial(ctx, addr, time.Time{})
 	socket, _ := c.(watch.Socket)
-	return socket, err
+	return freezable{socket, r}, err
+}
+
+// freezable is a connection whose reads do not return during a freeze.
+type freezable struct {
+	watch.Socket
+	rig *rig
+}
+
+func (c freezable) Read(b []byte) (int, error) {
+	defer c.rig.awaitThaw()
+	return c.Socket.Read(b)
 }
 
 // freeze stops the proxy for d, and returns after that.
@@ -281,6 +292,9 @@ func (n *rigNode) relay(from net.Conn) {
 		return unlessSilent(b), !loseReply.Load() || string(b) == link.Waiting
 	})
 }
+
+// loseAll has every batch lost, while the probes are answered.
+func (r *rig) loseAll() { r.fate.Store(new(func([]byte) fate { return requestLost })) }
 
 // atNextBatch calls do when the next batch reaches a relay, and then gives the batch its fate.
 func (r *rig) atNextBatch(f fate, do func()) {

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -64,7 +65,7 @@ func TestBatchInDoubtStaysInItsHistory(t *testing.T) {
 		r.nodes[0].cutOff.Store(true)
 		time.Sleep(2300 * ms) // the proxy moves after its timeout
 		r.atNextBatch(requestLost, sleeping(time.Second))
-		r.dial(r.addr).do("INCR k", "-INDOUBT")
+		r.dial(r.addr).takes("INCR k", "-INDOUBT", 0, 1100*ms)
 		r.dial(r.addr).do("INCR k", ":1")
 		subscriber.SetDeadline(r.deadline())
 		subscriber.expectClose()
@@ -106,9 +107,25 @@ func TestProxyStaysWhileItsLoadBalancerSometimesLeadsToItsCluster(t *testing.T) 
 func TestRepointedLoadBalancerLeavesNoAlert(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
 		r.join(production, staging)
-		r.restartProxy(r.balancer(func(number int64) int64 { return min(number/3, 1) }))
+		var target atomic.Int64
+		zone := func() string { return r.balancer(func(int64) int64 { return target.Load() }) }
+		r.restartProxy(zone(), zone(), zone())
+		r.idle()
+		target.Store(1)
 		r.await("the move", func(v *watch.View) bool { return v.History == staging })
 		r.idle()
 		wantBetween(t, "clusters", r.proxy.nodes.View().Histories, 1, 1)
+	})
+}
+
+func TestMoveCostsTheNewClusterFewHandshakes(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.join(production, staging)
+		r.restartProxy(r.nodes[0].addr)
+		r.idle()
+		r.list(r.nodes[1].addr)
+		wantBetween(t, "dials", growth(&r.nodes[1].dials, func() {
+			r.await("the move", func(v *watch.View) bool { return v.History == staging })
+		}), 1, 3)
 	})
 }

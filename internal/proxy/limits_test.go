@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"limitd/resp"
 )
@@ -114,5 +115,13 @@ func FuzzInput(f *testing.F) {
 		if !bytes.Equal(whole, pieces) || refused != refusedInPieces {
 			t.Errorf("at once %q (%v), in pieces %q (%v)", whole, refused, pieces, refusedInPieces)
 		}
+	})
+}
+
+func TestUnfinishedLargeCommandLosesItsMemory(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.dial(r.addr).Write([]byte("*2\r\n$4\r\nECHO\r\n$1000000\r\n" + strings.Repeat("x", 600_000)))
+		time.Sleep(61 * time.Second)
+		wantBetween(t, "bytes of buffers", r.proxy.buffers.Used(), 0, 0)
 	})
 }

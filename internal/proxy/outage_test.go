@@ -49,23 +49,17 @@ func TestOnlyTheFirstCallsOfAnOutageWait(t *testing.T) {
 // One batch begins when the cluster stops deciding, and another when the proxy notices that.
 func TestLateDetectionDoesNotProlongTheWait(t *testing.T) {
 	for name, c := range map[string]struct {
-		first, meanwhile string
-		noticed, want    time.Duration
+		meanwhile     string
+		noticed, want time.Duration
 	}{
-		"a killed leader":      {"INCR a", "PING", 300 * ms, waitsFor},
-		"hanging disks":        {"INCR a", "PING", 1700 * ms, time.Second},
-		"a slow leader":        {"INCR a", "INCR b", 1700 * ms, waitsFor},
-		"a command that waits": {"RL.TAKE a 1/1d WAIT 9s", "PING", 1700 * ms, waitsFor},
+		"a killed leader": {"PING", 300 * ms, waitsFor},
+		"hanging disks":   {"PING", 1700 * ms, time.Second},
+		"a slow leader":   {"INCR b", 1700 * ms, waitsFor},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, watchful, func(t *testing.T, r *rig) {
-				hang := func() { r.atNextBatch(requestLost, sleeping(patience)) }
-				if strings.Contains(c.first, "WAIT") {
-					r.atNextBatch(arrives, hang) // its second copy is the one that may wait
-				} else {
-					hang()
-				}
-				r.dial(r.addr).send(c.first)
+				r.atNextBatch(requestLost, sleeping(patience))
+				r.dial(r.addr).send("INCR a")
 				time.Sleep(c.noticed)
 				r.dial(r.addr).do(c.meanwhile, "")
 				r.DownFor.Store(int64(time.Minute))
@@ -183,17 +177,67 @@ func TestSlowLeaderAnswersWithinTheProxysTimeout(t *testing.T) {
 	})
 }
 
-// An attempt just before the end of the patience must not leave the call in doubt.
 func TestLateAttemptLeavesTheNodeTimeToAnswer(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.atNextBatch(requestLost, func() {
+			time.Sleep(waitsFor - 10*ms)
+			r.atNextBatch(arrives, sleeping(40*ms))
+		})
+		r.dial(r.addr).do("INCR k", ":1")
+		wantBetween(t, "resends", r.proxy.stats.resends.Load(), 1, 1)
+	})
+}
+
+func TestFailedElectionsDoNotMakeCallsWaitAgain(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.beginOutage()
 		c := r.dial(r.addr)
-		r.Down.Store(true)
-		r.await("the outage is known", (*watch.View).InOutage)
-		c.send("INCR k")
-		time.Sleep(waitsFor - 100*ms)
-		r.atNextBatch(arrives, sleeping(55*ms))
-		r.Down.Store(false)
-		c.expect(":1")
-		wantBetween(t, "resends", r.proxy.stats.resends.Load(), 0, 0)
+		for range 5 {
+			c.takes("INCR k", "-CLUSTERDOWN", 0, 5*ms)
+			r.nodes[0].term.Add(1)
+			time.Sleep(500 * ms)
+		}
+	})
+}
+
+func TestSurvivorIsToldThatAPipelineGoesOn(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.beginOutage()
+		c := r.dial(r.addr)
+		c.Write(append(encode("INCR k"), "*1\r\n"...))
+		c.expect("-BUSY retry this command alone")
+	})
+}
+
+func TestSurvivorThatWasCutOffDoesNotDateTheOutage(t *testing.T) {
+	for _, evidence := range []func(*rig){
+		func(r *rig) { r.proxy.nodes.Hurry() },
+		func(r *rig) { r.dial(r.addr).do("INCR k", ":1") },
+	} {
+		simulate(t, nil, func(t *testing.T, r *rig) {
+			r.DownFor.Store(int64(time.Hour))
+			r.nodes[1].cutOff.Store(true)
+			r.restartProxy(r.nodes[0].addr, r.nodes[1].addr, r.net.FreeAddr())
+			r.idle()
+			evidence(r) // of a leader
+			time.Sleep(150 * ms)
+			r.Down.Store(true)
+			r.nodes[0].kill()
+			r.dial(r.addr).takes("INCR k", "-CLUSTERDOWN", waitsFor-160*ms, waitsFor+10*ms)
+		})
+	}
+}
+
+func TestOldAnswerOfASurvivorDoesNotDateTheOutage(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.DownFor.Store(int64(time.Hour))
+		r.nodes[1].cutOff.Store(true)
+		r.restartProxy(r.nodes[0].addr, r.nodes[1].addr, r.net.FreeAddr())
+		r.idle()
+		time.Sleep(time.Second)
+		r.nodes[1].cutOff.Store(false)
+		r.nodes[1].dropLinks()
+		r.nodes[0].kill()
+		r.dial(r.addr).do("INCR k", ":1")
 	})
 }

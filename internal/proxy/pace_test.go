@@ -1,10 +1,13 @@
 package proxy
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"limitd/internal/testutil/testenv"
 	"limitd/resp"
 )
 
@@ -83,7 +86,7 @@ func TestWaitingCallLeavesANodeThatHangs(t *testing.T) {
 func TestDroppedLinksCostAPause(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
 		c := r.dial(r.addr)
-		for _, step := range [][2]string{
+		for i, step := range [][2]string{
 			{"CLIENT KILL ID 999", ":0"}, // it would not be repeated
 			{"WAIT 0 0", ":"},            // on a private connection
 		} {
@@ -91,7 +94,7 @@ func TestDroppedLinksCostAPause(t *testing.T) {
 			c.do(step[0], step[1])
 			r.idle()
 			r.each((*rigNode).dropLinks)
-			c.takes(step[0], step[1], 300*ms, 2*time.Second)
+			c.takes(step[0], step[1], 300*ms, []time.Duration{950 * ms, 1600 * ms}[i])
 		}
 	})
 }
@@ -166,5 +169,51 @@ func TestStoppingNodeGetsTimeToAnswer(t *testing.T) {
 		r.Disk.Unlock()
 		c.expect(":1")
 		wantBetween(t, "resends", r.proxy.stats.resends.Load(), 0, 0)
+	})
+}
+
+// A pause of the proxy itself ends a read's timeout just before it would find the answer.
+func TestAnswerRightAfterTheSilenceTimeoutCounts(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		subscriber := r.dial(r.addr)
+		subscriber.do("SUBSCRIBE news", "* subscribe")
+		r.nodes[0].delay.Store(int64(305 * ms))
+		r.idle()
+		subscriber.do("PING", "* pong")
+	})
+}
+
+func TestDeadNodesConnectionsAreClosed(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.nodes[0].kill()
+		r.idle()
+		r.idle()
+		wantBetween(t, "connections", r.proxy.nodes.Pools.Connections.Load(), 1, 1)
+	})
+}
+
+func TestManyFailingCallsCauseTenSweepsASecond(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.beginOutage()
+		c := r.dial(r.addr)
+		wantBetween(t, "probes", growth(&r.nodes[0].probes, func() {
+			for range 100 {
+				c.do("INCR k", "-CLUSTERDOWN")
+				time.Sleep(4 * ms)
+			}
+		}), 5, 8)
+	})
+}
+
+func TestDroppedLinksAreAllReplacedWithOneWarning(t *testing.T) {
+	var log testenv.Output
+	simulate(t, func(cfg *Config, _ *resp.Config) { cfg.Log = slog.New(slog.NewTextHandler(&log, nil)) }, func(t *testing.T, r *rig) {
+		r.restartProxy(r.nodes[0].addr)
+		c := r.dial(r.addr)
+		c.do("WAIT 0 0", ":")
+		r.idle()
+		r.nodes[0].dropLinks()
+		c.takes("WAIT 0 0", ":", 0, 1400*ms)
+		wantBetween(t, "warnings", strings.Count(log.String(), "node is down"), 1, 1)
 	})
 }

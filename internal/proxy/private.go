@@ -194,7 +194,6 @@ func (s *session) awaitReply(d *delivery) error {
 	up, began := s.own.Conn, s.own.used
 	up.Stream.SetDeadline(time.Time{})
 	s.overdue.Start(timers.PatientSweeps, timers.PatientSweeps)
-	defer s.overdue.Start(timers.Overdue, timers.HurriedSweeps)
 	var early []byte // what the client sends meanwhile
 	gone := make(chan bool, 1)
 	go func() {

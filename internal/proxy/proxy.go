@@ -76,7 +76,6 @@ type Proxy struct {
 	stats   stats
 	scripts keptScripts
 
-	decided  atomic.Uint64 // batches that a leader has decided, or may have
 	stopping atomic.Bool
 	running  sync.WaitGroup // sessions
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"limitd/internal/auth"
 	"limitd/internal/proxy/watch"
@@ -179,4 +180,40 @@ func TestRemovedPasswordEndsAMovingSession(t *testing.T) {
 		c.send("INCR k")
 		c.expect("-WRONGPASS", "EOF")
 	})
+}
+
+func TestRestOfABatchInDoubtTakesNoFurtherCommands(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.reconfigureFollower(resp.Config{MaxPipeline: 1}, resp.Standalone)
+		c, text := r.dial(r.addr), strings.Repeat("x", 10_000)
+		r.lose(replyLost, "INCR")
+		// The first command makes the proxy read all at once. The last does not fit into the batch of the three between.
+		c.send("ECHO "+strings.Repeat(text, 4), "ECHO "+text, "INCR k", "INCR k", "SET last "+text)
+		c.expect("x", "x", "", "", "+OK")
+	})
+}
+
+// A session keeps its connection during a large transaction.
+func TestKeptConnectionIsCheckedBeforeUse(t *testing.T) {
+	for _, lose := range []func(*rig){
+		func(r *rig) {
+			r.nodes[0].dropLinks()
+			r.idle()
+			r.idle()
+		},
+		func(r *rig) {
+			r.nodes[0].kill()
+			time.Sleep(200 * ms)
+		},
+	} {
+		simulate(t, nil, func(t *testing.T, r *rig) {
+			c := r.dial(r.addr)
+			r.idle()
+			c.send("MULTI", "SET k "+strings.Repeat("x", 20_000))
+			c.expect("+OK", "+QUEUED")
+			lose(r)
+			c.takes("EXEC", "* +OK", 0, 10*ms)
+			wantBetween(t, "resends", r.proxy.stats.resends.Load(), 0, 0)
+		})
+	}
 }

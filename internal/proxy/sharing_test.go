@@ -209,6 +209,11 @@ func TestSessionFollowsAReloadOfTheUsers(t *testing.T) {
 		r.nodes[1].role.Store("leader")
 		r.await("the transfer is known", func(v *watch.View) bool { return v.Leader != nil && v.Leader.Status.Node == r.nodes[1].addr })
 		c.do("INCR b", ":2")
+		wantBetween(t, "further batches that it refuses", growth(&r.nodes[1].batches, func() {
+			for range 20 {
+				c.do("INCR b", ":")
+			}
+		}), 0, 0)
 
 		reload(resp.User{Name: "other"})
 		c.expect("EOF")

@@ -55,15 +55,13 @@ func (s *session) askStandIn(d *delivery, last bool) bool {
 	}
 	for _, other := range s.p.standIns() {
 		other.of.BeforeBatch()
-		if s.sendShared(other.Node, &part, time.Now().Add(timers.LastAttempts)) == nil {
+		left := min(timers.LastAttempts, time.Until(d.deadline))
+		if left > 0 && s.sendShared(other.Node, &part, time.Now().Add(left)) == nil {
 			d.shownToStandIn = true
 			if !last && bytes.Contains(s.reply.Replies, []byte("-WRONGPASS")) {
 				return false // a new password may not have reached that shard yet
 			}
 			return s.checkReply(d.size) == nil
-		}
-		if time.Now().After(d.deadline) {
-			break
 		}
 	}
 	return false

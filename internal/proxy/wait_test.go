@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -155,5 +156,31 @@ func TestCallSpendsItsWaitOnGettingAConnection(t *testing.T) {
 		if sent := <-copies; sent.Waited < time.Second {
 			t.Errorf("the node was told to subtract %v from WAIT", sent.Waited)
 		}
+	})
+}
+
+func TestCallOfAClientThatHasLeftGoesToNoOtherNode(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.lose(requestLost, "PING")
+		c.do("PING", "+PONG") // at the follower
+		r.nodes[0].delay.Store(int64(150 * ms))
+		c.send("RL.TAKE k 1/1d WAIT 50s")
+		c.closeWrite()
+		c.expect("-TRYAGAIN")
+		r.dial(r.addr).do("EXISTS k", ":0")
+	})
+}
+
+func TestSessionCanBeKilledWhileItsFirstCallAtANodeWaits(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c, direct := r.dial(r.addr), r.dial(r.nodes[0].direct)
+		r.lose(requestLost, "SETNAME")
+		c.do("CLIENT SETNAME waiter", "+OK") // at the follower
+		direct.do("RL.TAKE k 1/1d", "* :1")
+		c.send("RL.TAKE k 1/1d WAIT 50s")
+		time.Sleep(30 * time.Second)
+		direct.do("CLIENT KILL ID "+strings.Join(direct.clientIDs("name=waiter"), ""), ":1")
+		c.expectClose()
 	})
 }

@@ -41,12 +41,8 @@ func (p *Pool[C]) takeBack(conn C, err error) {
 		p.Discard(conn)
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.endLoan(conn) {
-		p.offer(conn)
-		p.grow()
-	}
+	p.Put(conn)
+	p.Tidy() // starts the dials that have waited for the answer
 }
 
 // NodeAnswered says that the node has answered, on another connection, a request that was sent at a time. A
@@ -65,14 +61,4 @@ func (p *Pool[C]) NodeAnswered(sent time.Time) {
 		}
 		p.grow()
 	}
-}
-
-// Overdue returns the age of the oldest overdue ping, or 0.
-func (p *Pool[C]) Overdue() (age time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, sent := range p.overdue {
-		age = max(age, time.Since(sent))
-	}
-	return age
 }

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/internal/proxy/timers"
 )
 
@@ -105,10 +106,7 @@ func New[C Conn](ctx context.Context, cfg Config[C]) *Pool[C] {
 		cfg.Warm = func() int { return 0 }
 	}
 	p := &Pool[C]{cfg: cfg, ctx: ctx, lent: map[C]bool{}, overdue: map[C]time.Time{}}
-	context.AfterFunc(ctx, func() {
-		p.Suspend()
-		p.Tidy()
-	})
+	context.AfterFunc(ctx, p.Suspend)
 	return p
 }
 
@@ -125,6 +123,7 @@ func (p *Pool[C]) Resume() {
 // Suspend closes the connections that are busy, and fails all borrowers until Resume. Idle connections
 // stay, so that a node that was only slow gets no handshakes when it returns.
 func (p *Pool[C]) Suspend() {
+	defer p.Tidy()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.active = false
@@ -245,9 +244,9 @@ func (p *Pool[C]) dial() {
 	conn, err := p.cfg.Dial()
 	failures := p.noteDial(conn, err)
 	if err != nil {
-		p.pause(Backoff(failures))
+		osutil.Sleep(p.ctx, Backoff(failures))
 	} else if !p.cfg.LongLoans {
-		p.pause(time.Since(began))
+		osutil.Sleep(p.ctx, time.Since(began))
 	}
 
 	p.mu.Lock()
@@ -279,15 +278,8 @@ func (p *Pool[C]) noteDial(conn C, err error) (failures int) {
 	return p.failures
 }
 
-func (p *Pool[C]) pause(d time.Duration) {
-	select {
-	case <-p.ctx.Done():
-	case <-time.After(d):
-	}
-}
-
 // Tidy closes the idle connections that are broken or no longer needed, and replaces the warm ones.
-// The owner calls it every few seconds.
+// The owner calls it after each probe.
 func (p *Pool[C]) Tidy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

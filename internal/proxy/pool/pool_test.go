@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/internal/proxy/timers"
 )
 
@@ -57,7 +58,7 @@ func withPool(t *testing.T, test func(*rig)) {
 		t.Cleanup(func() { r.want(time.Second, 0, r.dials.Load()) })
 		go func() {
 			for t.Context().Err() == nil {
-				r.pause(tidyEvery)
+				osutil.Sleep(t.Context(), tidyEvery)
 				r.Tidy()
 			}
 		}()

@@ -47,7 +47,6 @@ const (
 	BriefRefresh  = 100 * ms                 // the same beside a survivor, which answers or forwards the call in any case
 	Silence       = 300 * ms                 // without an answer, after which a node is given up; as raft.silence_timeout
 	SecondLook    = 10 * ms                  // for an answer after Silence, in case it was the proxy that did not run
-	Roster        = time.Second              // at least between two lists of the sessions, which take long to make
 )
 
 // Addresses and dials.

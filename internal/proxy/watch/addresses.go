@@ -1,9 +1,12 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,7 +45,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			pause = timers.ResolveSoon
 		}
 		if time.Since(w.resolved) >= pause {
-			w.update(w.resolve(ctx))
+			w.resolve(ctx)
 		}
 		select {
 		case <-ctx.Done():
@@ -51,7 +54,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		case <-w.retargetNow:
 			w.loaded = time.Time{}
 			w.Hurry()
-			w.update(w.resolve(ctx))
+			w.resolve(ctx)
 		case <-w.reloadNow:
 			w.reloadAndRedial(ctx)
 		}
@@ -65,7 +68,7 @@ func (w *Watcher) reloadAndRedial(ctx context.Context) {
 		w.cfg.Log.Error("cannot reload the certificates; keeping the old ones", "error", err)
 		return
 	}
-	w.update(w.resolve(ctx))
+	w.resolve(ctx)
 	w.cfg.Log.Info("reloaded the certificates")
 	w.lock()
 	defer w.mu.Unlock()
@@ -77,7 +80,7 @@ func (w *Watcher) reloadAndRedial(ctx context.Context) {
 
 // reload reads the targets and their certificates again, if that is due.
 func (w *Watcher) reload() error {
-	if w.View().err == nil && time.Since(w.loaded) < timers.Reload {
+	if time.Since(w.loaded) < timers.Reload {
 		return nil
 	}
 	targets, err := w.cfg.Targets()
@@ -89,29 +92,20 @@ func (w *Watcher) reload() error {
 	return nil
 }
 
-// resolve returns the target of each address, with its TLS settings. If several have the address, it takes the first.
-func (w *Watcher) resolve(ctx context.Context) map[string]client.Target {
+// resolve looks all targets up, and updates the addresses. If several targets have one, it takes the first.
+func (w *Watcher) resolve(ctx context.Context) {
 	failure := w.reload()
-	found, rank := map[string]client.Target{}, map[string]int{}
-	var mu sync.Mutex
+	each, errs := make([]map[string]client.Target, len(w.targets)), make([]error, len(w.targets))
 	var lookups sync.WaitGroup
 	for i, target := range w.targets {
-		lookups.Go(func() {
-			addrs, config, err := w.lookup(ctx, target)
-			mu.Lock()
-			defer mu.Unlock()
-			for _, addr := range addrs {
-				if other, taken := rank[addr]; !taken || i < other {
-					found[addr] = client.Target{Host: target.Host, TLS: config}
-					rank[addr] = i
-				}
-			}
-			if err != nil {
-				failure = err
-			}
-		})
+		lookups.Go(func() { each[i], errs[i] = w.lookup(ctx, target) })
 	}
 	lookups.Wait()
+	found := map[string]client.Target{}
+	for _, addrs := range slices.Backward(each) {
+		maps.Copy(found, addrs)
+	}
+	failure = cmp.Or(cmp.Or(errs...), failure)
 
 	w.lock()
 	defer w.mu.Unlock()
@@ -119,33 +113,32 @@ func (w *Watcher) resolve(ctx context.Context) map[string]client.Target {
 		w.cfg.Log.Warn("cannot refresh the nodes' addresses or the certificates; keeping the known ones", "error", failure)
 	}
 	w.lookupErr = failure
-	return found
+	w.update(found)
 }
 
-func (w *Watcher) lookup(ctx context.Context, target client.Target) (addrs []string, _ *tls.Config, _ error) {
+// lookup returns a target, with its TLS settings, for each of its addresses.
+func (w *Watcher) lookup(ctx context.Context, target client.Target) (map[string]client.Target, error) {
 	host, port, err := net.SplitHostPort(target.Host)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
+	}
+	if target.TLS != nil && target.TLS.ServerName == "" {
+		target.TLS = target.TLS.Clone()
+		target.TLS.ServerName = host
 	}
 	ctx, cancel := context.WithTimeout(ctx, timers.Resolve)
 	defer cancel()
 	ips, err := w.names.Resolve(ctx, host)
+	found := map[string]client.Target{}
 	for _, ip := range ips {
-		addrs = append(addrs, net.JoinHostPort(ip, port))
+		found[net.JoinHostPort(ip, port)] = target
 	}
-	config := target.TLS
-	if config != nil && config.ServerName == "" {
-		config = config.Clone()
-		config.ServerName = host
-	}
-	return addrs, config, err
+	return found, err
 }
 
 // update starts to explore the new addresses, and forgets those that are gone. An address is gone only
-// once its node is too, because a name can vanish before the node stops.
+// once its node is too, because a name can vanish before the node stops. It needs w.mu.
 func (w *Watcher) update(found map[string]client.Target) {
-	w.lock()
-	defer w.mu.Unlock()
 	for addr, a := range w.addresses {
 		_, a.listed = found[addr]
 	}

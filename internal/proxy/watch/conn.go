@@ -35,9 +35,9 @@ type Conn struct {
 	In       *link.Reader
 	Greeting link.Status // the answer to its first probe, which says whose connection it is
 
-	socket     Socket
-	asked      time.Time // when the last probe was sent
-	unanswered bool      // the answer to a probe is overdue
+	socket Socket
+	asked  time.Time // when the last probe was sent
+	err    error     // of that probe
 }
 
 // dial connects to whichever node is at an address, and agrees on the version of the protocol.
@@ -96,12 +96,13 @@ func (c *Conn) Send(request []byte, deadline time.Time) {
 	c.Stream.Write(request)
 }
 
-// probe asks for the node's status. The connection can be probed again after errSilent.
-func (c *Conn) probe(self link.Proxy, roster link.Roster) (link.Status, []link.SessionID, error) {
-	if c.unanswered { // that answer is out of date
-		if _, _, err := c.awaitStatus(); err != nil {
-			return link.Status{}, nil, err
-		}
+// probe asks for the node's status. Any error but errSilent is permanent.
+func (c *Conn) probe(self link.Proxy, roster link.Roster) (status link.Status, killed []link.SessionID, _ error) {
+	if c.err == errSilent { // the late answer is out of date
+		_, _, c.err = c.awaitStatus()
+	}
+	if c.err != nil {
+		return status, nil, c.err
 	}
 	request := []byte(link.Probe)
 	if c.Greeting.Linked() {
@@ -109,7 +110,8 @@ func (c *Conn) probe(self link.Proxy, roster link.Roster) (link.Status, []link.S
 	}
 	c.asked = time.Now()
 	c.Send(request, time.Now().Add(timers.Handshake))
-	return c.awaitStatus()
+	status, killed, c.err = c.awaitStatus()
+	return status, killed, c.err
 }
 
 // Ping implements pool.Conn.
@@ -123,8 +125,7 @@ func (c *Conn) Ping() error {
 }
 
 func (c *Conn) awaitStatus() (link.Status, []link.SessionID, error) {
-	c.unanswered = c.silentFor(timers.Silence) && c.silentFor(timers.SecondLook)
-	if c.unanswered {
+	if c.silentFor(timers.Silence) && c.silentFor(timers.SecondLook) {
 		return link.Status{}, nil, errSilent
 	}
 	c.Stream.SetReadDeadline(time.Now().Add(timers.Silence))

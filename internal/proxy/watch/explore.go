@@ -43,11 +43,8 @@ func (w *Watcher) explore(ctx context.Context, a *address) {
 		due := w.dialIsDue(a)
 		w.mu.Unlock()
 		if due {
-			frozen, began := w.Frozen(), time.Now()
+			began := time.Now()
 			conn, err := w.dial(ctx, a, false)
-			if err != nil && w.Frozen() > frozen {
-				continue // its timeout says nothing about the node
-			}
 			w.noteDial(a, began, conn, err)
 		}
 		select {

@@ -65,13 +65,9 @@ func (w *Watcher) thaw() (_ *pulse, freeze time.Duration) {
 		for _, a := range w.addresses {
 			a.last = nil
 			a.err = errNotProbed
-		}
-		w.Hurry()
-	}
-	for _, a := range w.addresses {
-		if !a.works() { // the process may run too briefly for a dial that waits
 			a.dial = dialRecord{}
 		}
+		w.Hurry()
 	}
 	return &pulse{now, last.frozen + gap}, gap
 }

@@ -38,12 +38,12 @@ type Node struct {
 	// Shared lends a connection for one round trip, and Private for as long as a session needs it.
 	Shared, Private *pool.Pool[*Conn]
 
-	key   string
-	id    string                  // see link.Status.Node
-	via   atomic.Pointer[address] // has led to it last
-	wake  signal                  // asks for a probe now
-	fresh chan *Conn              // a new connection for the probes
-	stop  context.CancelFunc      // ends the probes and the pools
+	key  string
+	id   string                  // see link.Status.Node
+	via  atomic.Pointer[address] // has led to it last
+	wake signal                  // asks for a probe now
+	link atomic.Pointer[Conn]    // for the probes
+	stop context.CancelFunc      // ends the probes and the pools
 
 	// These are guarded by Watcher.mu.
 	state  nodeState
@@ -51,8 +51,8 @@ type Node struct {
 	status link.Status   // its last answer
 	probed time.Time     // when the last probe was sent
 	failed time.Time     // when the probe was sent that last took it out of the state up
-	mute   time.Duration // for how long a link had owed an answer at the end of the last probe
-	wasLed bool          // it has known a leader, so its table is loaded
+	mute   time.Duration // for how long its link had owed an answer at the end of the last probe
+	ledAt  time.Time     // when it last knew a leader; if ever, its table is loaded
 	dialed time.Time     // when an address last led to it
 }
 
@@ -65,25 +65,13 @@ func (n *Node) addr() string { return n.via.Load().addr }
 func (n *Node) is(s nodeState) bool { return n != nil && n.state == s }
 func (n *Node) answers() bool       { return n.is(up) || n.is(deposed) }
 
-// giveUp makes the node's sessions move.
-func (n *Node) giveUp() {
-	n.Shared.Suspend()
-	n.Private.Suspend()
-	n.tidy()
-}
-
-func (n *Node) tidy() {
-	n.Shared.Tidy()
-	n.Private.Tidy()
-}
-
 var (
 	errNotProbed = errors.New("no answer yet")
 	errDeposed   = errors.New("another node has replaced it as the leader, and it has not noticed")
 	errDetour    = errors.New("the node's address leads to other nodes")
 )
 
-// adopt gives a new connection to the probes of the node that has answered on it. It needs w.mu.
+// adopt returns the node that has answered on a new connection, which it takes over. It needs w.mu.
 func (w *Watcher) adopt(a *address, conn *Conn) *Node {
 	n := w.nodes[nodeKey(a, conn)]
 	if n == nil {
@@ -93,18 +81,19 @@ func (w *Watcher) adopt(a *address, conn *Conn) *Node {
 	if a.listed {
 		n.via.Store(a)
 	}
-	select {
-	case n.fresh <- conn:
-	default:
-		conn.Close()
+	// A link that seems to work stays. If it has been dropped, only its silence shows that those of the pools have too.
+	if n.is(silent) || n.is(broken) {
+		conn = n.link.Swap(conn)
 	}
+	conn.Close()
+	n.wake.send()
 	return n
 }
 
 func (w *Watcher) add(a *address, conn *Conn) *Node {
 	ctx, stop := context.WithCancel(w.ctx)
 	n := &Node{
-		key: nodeKey(a, conn), id: conn.Greeting.Node, wake: newSignal(), fresh: make(chan *Conn, 1), stop: stop,
+		key: nodeKey(a, conn), id: conn.Greeting.Node, wake: newSignal(), stop: stop,
 		status: conn.Greeting, err: errNotProbed, failed: time.Now(), dialed: time.Now(),
 	}
 	n.via.Store(a)
@@ -117,7 +106,8 @@ func (w *Watcher) add(a *address, conn *Conn) *Node {
 	n.Shared = pool.New(ctx, shared)
 	n.Private = pool.New(ctx, pool.Config[*Conn]{Dial: dialInTurn, PingTimeout: timers.Silence, Dialers: privateDialers, Max: w.cfg.MaxClients, LongLoans: true, MaxWait: timers.Borrow, Stats: &w.Pools})
 	w.nodes[n.key] = n
-	go w.watch(ctx, n, conn)
+	n.link.Store(conn)
+	go w.watch(ctx, n)
 	return n
 }
 
@@ -125,7 +115,7 @@ func (w *Watcher) add(a *address, conn *Conn) *Node {
 func (w *Watcher) NoteCrowded() { w.crowded.set() }
 
 func (w *Watcher) warm() int {
-	if w.crowded.within(timers.Crowded) {
+	if w.crowded.age() < timers.Crowded {
 		return warmConnections
 	}
 	return 1

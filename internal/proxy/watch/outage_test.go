@@ -54,14 +54,14 @@ func TestAgeAndStateOfAnOutage(t *testing.T) {
 
 func TestSurvivorAnswersInAnOutage(t *testing.T) {
 	joined := link.Status{Process: "p", History: production}
-	kinds := map[rune]*Node{'e': {status: link.Status{Process: "p"}}, 'r': {status: joined}, 's': {status: joined, wasLed: true}}
+	kinds := map[rune]*Node{'e': {status: link.Status{Process: "p"}}, 'r': {status: joined}, 's': {status: joined, ledAt: time.Now()}}
 	// The nodes are empty, have restarted or have survived.
 	for up, want := range map[string]string{"ese": "s", "rse": "s", "srs": "ss", "eer": "r", "ee": "ee"} {
 		var v View
 		for _, kind := range up {
 			kinds[kind].key = string(kind)
 			kinds[kind].via.Store(new(address))
-			v.add(kinds[kind], nil)
+			v.add(kinds[kind])
 		}
 		got := ""
 		for _, p := range v.survivors {
@@ -75,7 +75,7 @@ func TestSurvivorAnswersInAnOutage(t *testing.T) {
 
 func TestNodeThatMayBeCutOffDoesNotDateTheOutage(t *testing.T) {
 	survivor := func(lasted time.Duration) *address {
-		return &address{last: &Node{state: up, status: link.Status{Gauges: link.Gauges{Outage: lasted}}}}
+		return &address{last: &Node{state: up, probed: time.Now().Add(time.Hour), status: link.Status{Gauges: link.Gauges{Outage: lasted}}}}
 	}
 	kinds := map[rune]*address{
 		'H': survivor(time.Hour), 'S': survivor(time.Second),
@@ -90,7 +90,7 @@ func TestNodeThatMayBeCutOffDoesNotDateTheOutage(t *testing.T) {
 			w.addresses[fmt.Sprint(i)] = a
 			if a.works() {
 				a.last.via.Store(a)
-				w.View().add(a.last, nil)
+				w.View().add(a.last)
 			}
 		}
 		if got := w.reportedOutage(w.View()); got != want {

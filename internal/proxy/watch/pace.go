@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -19,9 +20,11 @@ var stampEpoch = time.Now()
 func (s *stamp) set()   { s.at.Store(int64(time.Since(stampEpoch))) }
 func (s *stamp) clear() { s.at.Store(0) }
 
-func (s *stamp) within(d time.Duration) bool {
-	at := time.Duration(s.at.Load())
-	return at != 0 && time.Since(stampEpoch)-at < d
+func (s *stamp) age() time.Duration {
+	if at := s.at.Load(); at != 0 {
+		return time.Since(stampEpoch) - time.Duration(at)
+	}
+	return math.MaxInt64
 }
 
 // Hurry asks for one sweep.
@@ -34,7 +37,7 @@ func (w *Watcher) HurryForCall() {
 }
 
 // watched reports whether calls have kept the view fresh.
-func (w *Watcher) watched() bool { return w.called.within(timers.Fresh) }
+func (w *Watcher) watched() bool { return w.called.age() < timers.Fresh }
 
 func (w *Watcher) state() clusterState { return w.View().outage.state(time.Now(), w.watched()) }
 
@@ -145,7 +148,7 @@ func (w *Watcher) NewAlarm() *Alarm { return &Alarm{w: w} }
 
 // StartForBatch starts the alarm of a new batch. After a pause it is patient, because the connection is pinged first.
 func (a *Alarm) StartForBatch() {
-	if a.w.batch.within(timers.PingAfter) {
+	if a.w.batch.age() < timers.PingAfter {
 		a.Start(timers.Overdue, timers.HurriedSweeps)
 	} else {
 		a.Start(timers.PatientSweeps, timers.PatientSweeps)

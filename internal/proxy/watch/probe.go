@@ -13,35 +13,23 @@ import (
 
 var errSilent = errors.New("no answer within " + timers.Silence.String())
 
-// watch probes a node in each sweep, until ctx ends. It uses the latest connection that has led to the node.
-func (w *Watcher) watch(ctx context.Context, n *Node, conn *Conn) {
-	defer func() { conn.Close() }()
-	var err error
-	var rostered time.Time
+// watch probes a node in each sweep, until ctx ends.
+func (w *Watcher) watch(ctx context.Context, n *Node) {
+	defer func() { n.link.Load().Close() }()
 	for ctx.Err() == nil {
-		var status link.Status
-		var killed []link.SessionID
-		sent := time.Now()
-		if err == nil || err == errSilent { // after any other error, the connection is broken
-			var roster link.Roster
-			if sent.Sub(rostered) >= timers.Roster {
-				roster, rostered = w.sessions.Roster(n), sent
-			}
-			status, killed, err = conn.probe(w.self, roster)
-			if err == nil && roster != nil {
-				n.tidy()
-			}
-		}
-		if ctx.Err() == nil {
+		conn, sent := n.link.Load(), time.Now()
+		status, killed, err := conn.probe(w.self, w.sessions.Roster(n))
+		if replaced := err != nil && conn != n.link.Load(); !replaced && ctx.Err() == nil {
 			w.note(n, sent, time.Since(conn.asked), status, err)
 			w.sessions.Disconnect(n, killed)
+		}
+		if err == nil {
+			n.Shared.Tidy()
+			n.Private.Tidy()
 		}
 		select {
 		case <-ctx.Done():
 		case <-n.wake:
-		case fresh := <-n.fresh:
-			conn.Close()
-			conn, err = fresh, nil
 		}
 	}
 }
@@ -65,15 +53,17 @@ func (w *Watcher) note(n *Node, sent time.Time, mute time.Duration, status link.
 	if n.state == up && state != up {
 		n.failed = sent
 	}
-	if state == silent || (healthChanged && state != up) { // a dial may be due before the next sweep
+	if state != up { // a dial may be due before the next sweep
 		for _, a := range w.addresses {
 			a.wake.send()
 		}
 	}
-	n.mute = max(mute, n.Shared.Overdue())
+	n.mute = mute
 	n.state, n.err = state, err
 	n.status, n.probed = status, sent
-	n.wasLed = n.wasLed || status.Role != link.Leaderless
+	if state == up && status.Role != link.Leaderless {
+		n.ledAt = sent
+	}
 	if changed {
 		w.publish()
 	}
@@ -84,8 +74,9 @@ func (w *Watcher) note(n *Node, sent time.Time, mute time.Duration, status link.
 		if !w.history.serves(status.History) { // subscribers and waiting calls must leave it too
 			n.Private.Suspend()
 		}
-	case state == deposed, time.Since(n.failed) >= timers.Silence:
-		n.giveUp()
+	case state == deposed, time.Since(n.failed) >= timers.Silence: // give it up
+		n.Shared.Suspend()
+		n.Private.Suspend()
 	}
 }
 

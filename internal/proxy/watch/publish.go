@@ -13,13 +13,17 @@ import (
 	"limitd/internal/proxy/timers"
 )
 
-// NoteNoProgress says that the cluster has decided nothing since a time, which dates an outage back to it. The nodes
-// need over a second to notice that all their disks hang, and calls would otherwise queue for that much longer.
-func (w *Watcher) NoteNoProgress(since time.Time) {
-	if since.Before(w.View().outage.began) { // most calls in an outage need no lock
+// NoteDecided says that a leader has decided a batch.
+func (w *Watcher) NoteDecided() { w.decided.set() }
+
+// NoteTimeout says that a batch has waited in vain. If no other was decided meanwhile, that dates an outage back. The
+// nodes need over a second to notice that all their disks hang, and calls would otherwise queue for that much longer.
+func (w *Watcher) NoteTimeout(waited time.Duration) {
+	stalled := waited - timers.Detection
+	if w.decided.age() >= waited && stalled > time.Since(w.View().outage.began) { // most calls need no lock
 		w.lock()
 		defer w.mu.Unlock()
-		w.publishWith(facts{stalled: time.Since(since)})
+		w.publishWith(facts{stalled: stalled})
 	}
 }
 
@@ -66,7 +70,7 @@ func (w *Watcher) collect(old *View, histories int) *View {
 		default:
 			n.Shared.Resume()
 			n.Private.Resume()
-			v.add(n, old.Leader)
+			v.add(n)
 		}
 	}
 	for _, a := range w.addresses {
@@ -88,11 +92,21 @@ func (w *Watcher) reportedOutage(v *View) time.Duration {
 		return 0
 	}
 	for _, a := range w.addresses {
-		if a.mayYetAnswer() {
+		outdated := a.works() && time.Since(a.last.probed) >= timers.Fresh
+		if outdated || a.mayYetAnswer() {
 			return 0
 		}
 	}
-	return slices.MinFunc(v.survivors, func(a, b Peer) int { return cmp.Compare(a.status.Outage, b.status.Outage) }).status.Outage
+	age := w.decided.age()
+	for _, p := range v.survivors {
+		age = min(age, p.Status.Outage)
+	}
+	for _, n := range w.nodes { // the survivors may have been cut off before the others failed
+		if w.history.serves(n.status.History) {
+			age = min(age, time.Since(n.ledAt))
+		}
+	}
+	return age
 }
 
 // chooseHistory updates w.history, and returns the number of histories for which some node answers.

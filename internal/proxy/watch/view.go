@@ -70,8 +70,8 @@ func (v *View) BestInformed() *Peer {
 	return v.Leader
 }
 
-// add adds a node that is up. before is the previous view's leader.
-func (v *View) add(n *Node, before *Peer) {
+// add adds a node that is up.
+func (v *View) add(n *Node) {
 	st := n.status
 	p := Peer{Node: n, Status: &st, Refuses: n.via.Load().err != nil}
 	v.NodesUp++
@@ -86,7 +86,7 @@ func (v *View) add(n *Node, before *Peer) {
 		}
 	default:
 		v.Led = append(v.Led, p)
-		if st.Role == link.Leader && leadsRather(n, v.Leader, before) {
+		if st.Role == link.Leader && (v.Leader == nil || st.Term > v.Leader.Status.Term) {
 			v.Leader = &p
 		}
 	}
@@ -95,19 +95,10 @@ func (v *View) add(n *Node, before *Peer) {
 // knowledge ranks the nodes without a leader. To answer by on_error, a node needs the policies.
 func (n *Node) knowledge() int {
 	switch {
-	case n.wasLed:
+	case !n.ledAt.IsZero():
 		return 2
 	case n.status.History.Known(), !n.status.Linked(): // it may have restarted, and be unable to apply its log
 		return 1
 	}
 	return 0 // it is empty
-}
-
-// leadsRather reports whether n is a better choice than the other node that claims to lead, which may be
-// nil. Equal terms mean two addresses of one older node, and the sessions then stay where they are.
-func leadsRather(n *Node, other, before *Peer) bool {
-	if other == nil || n.status.Term > other.status.Term {
-		return true
-	}
-	return n.status.Term == other.status.Term && before != nil && before.Node == n
 }

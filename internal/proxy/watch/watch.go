@@ -113,6 +113,7 @@ type Watcher struct {
 	refreshing chan struct{} // is full while a call waits for a fresh view
 	called     stamp         // when a call last asked for a sweep
 	batch      stamp         // when the last batch began
+	decided    stamp         // when a leader last decided one
 	crowded    stamp         // when two were last under way at once
 
 	// Only Run writes these.
