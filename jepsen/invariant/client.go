@@ -148,7 +148,7 @@ func (c *client) send(cmds ...[]string) (reply any, t history.Type, err error) {
 			return nil, history.Fail, err
 		}
 		c.conn, c.session = conn, workload.NewSession(conn)
-		cmds = append([][]string{{"SELECT", strconv.Itoa(database)}}, cmds...)
+		cmds = append([][]string{{"SELECT", strconv.Itoa(Database)}}, cmds...)
 	}
 	for i, cmd := range cmds {
 		if c.spread > 0 {

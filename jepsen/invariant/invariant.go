@@ -16,14 +16,15 @@ import (
 // File holds the operations of a run.
 const File = "invariants.json"
 
-const database = 9
+// Database is the one that the workloads select.
+const Database = 9
 
 // OwnsCall reports whether a traced call is of these workloads.
-func OwnsCall(c trace.Call) bool { return c.NS == database || c.Op == "check" || c.Op == "command" }
+func OwnsCall(c trace.Call) bool { return c.NS == Database || c.Op == "check" || c.Op == "command" }
 
 // OwnsEffect reports whether an effect is on their records: those of the database, its IDs
 // and holds, and everything from the namespace of policies on.
-func OwnsEffect(e trace.Effect) bool { return e.NS%16 == database || e.NS >= 48 }
+func OwnsEffect(e trace.Effect) bool { return e.NS%16 == Database || e.NS >= 48 }
 
 // Op is a completed operation.
 type Op struct {

@@ -217,6 +217,30 @@ func (c *conn) Close() error {
 	return nil
 }
 
+// CloseWrite sends the end of the stream.
+func (c *conn) CloseWrite() error {
+	c.nic.n.mu.Lock()
+	defer c.nic.n.mu.Unlock()
+	if c.err == nil {
+		c.send(packet{})
+	}
+	return c.err
+}
+
+// Quiet reports whether the connection is open, and neither input nor its end has arrived.
+func (c *conn) Quiet() bool {
+	c.nic.n.mu.Lock()
+	defer c.nic.n.mu.Unlock()
+	return c.err == nil && !c.eof && len(c.in) == 0
+}
+
+// delay holds back what has been written, for d.
+func (c *conn) delay(d time.Duration) {
+	c.nic.n.mu.Lock()
+	defer c.nic.n.mu.Unlock()
+	c.postpone(time.Now().Add(d))
+}
+
 // SetLinger is as that of a net.TCPConn; only 0 is asked for.
 func (c *conn) SetLinger(sec int) error {
 	n := c.nic.n

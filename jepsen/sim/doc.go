@@ -45,7 +45,9 @@
 // effect, and the client must be told its answer (oracle_once.go).
 //
 // The workloads and checkers of package invariant run too, through RESP (invariants.go). Their
-// sessions move from node to node, and the leader is killed between their commands (proxy.go).
+// sessions use the real limitd proxy (proxy.go), and the leader is killed between their commands
+// (proxy_faults.go). Further clients count through a busy proxy, a sparse one, one that is frozen, and ones
+// that start in outages (proxy_callers.go). Their errors and waits are judged by P7 and P10 (proxy_witness.go).
 //
 // With Config.Replace, the nodes discover each other, and a platform replaces them (platform.go).
 // It also answers for their name and calls Init (platform_discovery.go), and it disturbs and

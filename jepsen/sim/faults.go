@@ -46,16 +46,7 @@ var faults = []fault{
 		}
 		return nil
 	}},
-	{"pause", 5, func(w *world, rng *rand.Rand) func() {
-		m := w.victim(rng)
-		h := w.net.hosts[m.member.Peer]
-		w.net.change(func() { h.frozen = true })
-		m.stallDisk()
-		return func() {
-			w.net.change(func() { h.frozen = false })
-			m.fastDisk()
-		}
-	}},
+	{"pause", 5, func(w *world, rng *rand.Rand) func() { return w.pause(w.victim(rng)) }},
 	{"slow disk", 4, func(w *world, rng *rand.Rand) func() {
 		m := w.victim(rng)
 		m.slowDisk(between(rng, 5*time.Millisecond, 500*time.Millisecond))
@@ -226,6 +217,10 @@ func (w *world) transfer(m *machine, to string) {
 func (w *world) cut(which func(from, to *machine) bool) (undo func()) {
 	var those []path
 	w.paths(which, func(p path) { those = append(those, p) })
+	return w.cutPaths(those)
+}
+
+func (w *world) cutPaths(those []path) (undo func()) {
 	set := func(cut bool) {
 		w.net.change(func() {
 			for _, p := range those {
@@ -281,5 +276,16 @@ func (w *world) kill(power bool, those ...*machine) (undo func()) {
 		for _, m := range those {
 			m.start()
 		}
+	}
+}
+
+// pause stops a machine's network and disk.
+func (w *world) pause(m *machine) (undo func()) {
+	h := w.net.hosts[m.member.Peer]
+	w.net.change(func() { h.frozen = true })
+	m.stallDisk()
+	return func() {
+		w.net.change(func() { h.frozen = false })
+		m.fastDisk()
 	}
 }

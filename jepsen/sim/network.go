@@ -29,17 +29,17 @@ const fastest, jitter = 200 * time.Microsecond, 300 * time.Microsecond
 type network struct {
 	mu    sync.Mutex
 	rng   *rand.Rand
-	hosts map[string]*host // by address
+	hosts map[string]*host // by address; one with several ports has several
 	paths map[path]*link
 	conns map[*conn]struct{}
 }
 
 // host is a machine, as the network sees it.
 type host struct {
-	addr     string
-	off      bool // without power: takes nothing, tells nobody
-	frozen   bool // its process neither sends nor reads; the kernel goes on
-	listener *listener
+	addr      string
+	off       bool                 // without power: takes nothing, tells nobody
+	frozen    bool                 // its process neither sends nor reads; the kernel goes on
+	listeners map[string]*listener // by address
 }
 
 // path is a direction between two addresses.
@@ -52,12 +52,13 @@ type link struct {
 	rejects       bool      // dials are refused
 	since         time.Time // of the cut
 	delay, jitter time.Duration
+	troubled      time.Time // when it last had a fault
 }
 
 func newNetwork(rng *rand.Rand, addrs []string) *network {
 	n := &network{rng: rng, hosts: map[string]*host{}, paths: map[path]*link{}, conns: map[*conn]struct{}{}}
 	for _, a := range addrs {
-		n.hosts[a] = &host{addr: a}
+		n.hosts[a] = &host{addr: a, listeners: map[string]*listener{}}
 	}
 	for _, a := range addrs {
 		for _, b := range addrs {
@@ -76,10 +77,26 @@ func (n *network) latency(l *link) time.Duration {
 // open says that packets get through.
 func (l *link) open() bool { return !l.cut && !l.from.off && !l.to.off }
 
+// healthy reports whether the link has no fault now.
+func (l *link) healthy() bool { return l.open() && !l.rejects && !l.to.frozen && l.delay == fastest }
+
+// healthyFor reports whether both directions between two hosts have had no fault for d.
+func (n *network) healthyFor(a, b string, d time.Duration) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	there, back := n.paths[path{a, b}], n.paths[path{b, a}]
+	return there.healthy() && back.healthy() && min(time.Since(there.troubled), time.Since(back.troubled)) >= d
+}
+
 // change alters paths or hosts; then streams that were held up go on.
 func (n *network) change(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	for _, l := range n.paths {
+		if !l.healthy() {
+			l.troubled = time.Now()
+		}
+	}
 	f()
 	for c := range n.conns {
 		c.pump()
@@ -131,6 +148,18 @@ func (n *network) reset(p path) {
 	}
 }
 
+// forget silently drops all further packets of a host's open connections, as a NAT does.
+func (n *network) forget(addr string) {
+	n.change(func() {
+		for c := range n.conns {
+			if l := c.path; l.from.addr == addr || l.to.addr == addr {
+				l.troubled = time.Now()
+				c.path = &link{from: l.from, to: l.to, cut: true}
+			}
+		}
+	})
+}
+
 // watch ends connections that have been silent for too long, until done.
 func (n *network) watch(done <-chan struct{}) {
 	t := time.NewTicker(time.Second)
@@ -177,8 +206,10 @@ func (c *nic) kill(power bool) {
 	}
 	close(c.dead)
 	c.host.off = power
-	if c.host.listener != nil && c.host.listener.nic == c {
-		c.host.listener.close()
+	for _, l := range c.host.listeners {
+		if l.nic == c {
+			l.close()
+		}
 	}
 	for conn := range c.conns {
 		if power {
@@ -205,13 +236,13 @@ func (c *nic) Listen(_ context.Context, addr string) (net.Listener, error) {
 	switch {
 	case c.isDead():
 		return nil, errHostDead
-	case addr != c.host.addr:
+	case c.n.hosts[addr] != c.host:
 		return nil, fmt.Errorf("listen on %s: %w", addr, syscall.EADDRNOTAVAIL)
-	case c.host.listener != nil:
+	case c.host.listeners[addr] != nil:
 		return nil, fmt.Errorf("listen on %s: %w", addr, syscall.EADDRINUSE)
 	}
-	c.host.listener = &listener{nic: c, waiting: make(chan *conn, 128), closed: make(chan struct{})}
-	return c.host.listener, nil
+	c.host.listeners[addr] = &listener{nic: c, addr: addr, waiting: make(chan *conn, 4096), closed: make(chan struct{})}
+	return c.host.listeners[addr], nil
 }
 
 // Dial implements cluster.Network.
@@ -236,12 +267,21 @@ func (c *nic) Dial(ctx context.Context, addr string, deadline time.Time) (net.Co
 	}
 }
 
+// links returns both directions to an address, or nil if no host has it.
+func (c *nic) links(addr string) (there, back *link) {
+	to := c.n.hosts[addr]
+	if to == nil {
+		return nil, nil
+	}
+	return c.n.paths[path{c.host.addr, to.addr}], c.n.paths[path{to.addr, c.host.addr}]
+}
+
 // roundTrip is how long an attempt takes, and whether it gets an answer.
 func (c *nic) roundTrip(addr string) (time.Duration, bool) {
 	n := c.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	there, back := n.paths[path{c.host.addr, addr}], n.paths[path{addr, c.host.addr}]
+	there, back := c.links(addr)
 	if there == nil || !there.open() || !back.open() || c.host.frozen {
 		return synAgain, false
 	}
@@ -254,8 +294,8 @@ func (c *nic) connect(addr string) (*conn, error) {
 	n := c.n
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	there, back := n.paths[path{c.host.addr, addr}], n.paths[path{addr, c.host.addr}]
-	l := n.hosts[addr].listener
+	there, back := c.links(addr)
+	l := n.hosts[addr].listeners[addr]
 	switch {
 	case c.isDead():
 		return nil, errHostDead
@@ -286,6 +326,7 @@ func (c *nic) sleep(ctx context.Context, d time.Duration) error {
 // listener is a host's.
 type listener struct {
 	nic     *nic
+	addr    string
 	waiting chan *conn
 	closed  chan struct{}
 	over    bool
@@ -315,14 +356,14 @@ func (l *listener) close() {
 	}
 	l.over = true
 	close(l.closed)
-	l.nic.host.listener = nil
+	delete(l.nic.host.listeners, l.addr)
 	for len(l.waiting) > 0 {
 		(<-l.waiting).shut()
 	}
 }
 
 // Addr implements net.Listener.
-func (l *listener) Addr() net.Addr { return address(l.nic.host.addr) }
+func (l *listener) Addr() net.Addr { return address(l.addr) }
 
 // address of a host.
 type address string

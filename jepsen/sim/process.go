@@ -45,6 +45,7 @@ type process struct {
 	id      string
 	start   int    // how many the machine has had with this one
 	name    string // of the node, and how many starts it had
+	began   time.Time
 	dir     string
 	nic     *nic
 	node    *cluster.Node
@@ -56,8 +57,8 @@ type process struct {
 	buried  sync.Once
 	disk    diskState
 
-	front, asyncFront *resp.Server
-	frontOnce         sync.Once
+	syncFront, asyncFront *resp.Server
+	frontOnce             sync.Once
 }
 
 // boot begins another life of the machine's kernel.
@@ -82,7 +83,7 @@ func (m *machine) start() {
 // newProcess gives a process the machine's disk and network. m.mu is held.
 func (m *machine) newProcess() *process {
 	m.starts++
-	p := &process{m: m, id: m.id, start: m.starts, name: fmt.Sprintf("%s/%d", m.id, m.starts), dir: m.dir, died: make(chan struct{})}
+	p := &process{m: m, id: m.id, start: m.starts, name: fmt.Sprintf("%s/%d", m.id, m.starts), began: time.Now(), dir: m.dir, died: make(chan struct{})}
 	p.disk.rng = rand.New(rand.NewPCG(m.rng.Uint64(), 1))
 	p.nic = m.w.net.attach(m.member.Peer)
 	m.w.net.change(func() { p.nic.host.off = false })
@@ -100,6 +101,9 @@ func (p *process) run() {
 			p.kill(false)
 		}
 		return
+	}
+	if p.m.w.proxied {
+		p.listen()
 	}
 	err := p.node.Start()
 	if err != nil && !p.dead.Load() && !p.ending.Load() { // a stop may interrupt the start

@@ -1,188 +1,119 @@
 package sim
 
 import (
-	"bytes"
+	"context"
 	"errors"
-	"math/rand/v2"
+	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
+	"limitd/internal/client"
+	"limitd/internal/proxy"
 	protocol "limitd/internal/proxy/link"
+	"limitd/internal/proxy/watch"
 )
 
-// proxySession stands in for limitd proxy, which needs real sockets. It speaks the same protocol to
-// the nodes, for a client that sends one command at a time. It changes nodes at random, and loses and
-// delays copies as askAsProxy does.
-type proxySession struct {
-	w     *world
-	rng   *rand.Rand
-	async bool
+// The machines of the proxies.
+const (
+	busyHost   = "10.0.2.1:1"
+	asyncHost  = "10.0.2.2:1"
+	sparseHost = "10.0.2.3:1"
+	frozenHost = "10.0.2.4:1"
+	newHost    = "10.0.2.5:1"
+)
 
-	slot           [16]byte
-	number         uint64
-	session, queue []byte // as the last node has described them
+var proxyHosts = [...]string{busyHost, asyncHost, sparseHost, frozenHost, newHost}
 
-	node net.Conn // nil: none
-	in   *protocol.Reader
+const (
+	countProxyLost = "batches of proxies whose reply was lost"
+	countProxyLate = "batches of proxies that arrived after their connection broke"
+)
+
+// sidecar is a running limitd proxy.
+type sidecar struct {
+	w        *world
+	nic      *nic
+	listener *proxy.Inner
+	stop     func()
+	ready    func() bool
+	answered atomic.Int64 // when the last call was sent that it has answered, in Unix ns
+	thawAt   atomic.Int64 // Unix ns
 }
 
-// dialProxy returns a connection that outlives the failure of a node.
-func (w *world) dialProxy(rng *rand.Rand, async bool) (net.Conn, error) {
-	s := &proxySession{w: w, rng: rand.New(rand.NewPCG(rng.Uint64(), 0)), async: async, slot: newSlot(rng)}
-	client, server := net.Pipe()
-	w.running.Go(func() { s.serve(server) })
-	return client, nil
+// startProxy starts a proxy whose network breaks some batches.
+func (w *world) startProxy(host string, async bool) *sidecar {
+	return w.startProxyWith(host, async, slog.NewTextHandler(&w.diary, nil), func(s *sidecar, c *conn) watch.Socket { return faultyConn{c, s} })
 }
 
-func (s *proxySession) serve(client net.Conn) {
-	defer client.Close()
-	defer s.leave()
-	for {
-		command := make([]byte, 4096)
-		n, err := client.Read(command)
+// startProxyWith starts a proxy with the default settings, which finds the nodes by a name.
+func (w *world) startProxyWith(host string, async bool, log slog.Handler, wrap func(*sidecar, *conn) watch.Socket) *sidecar {
+	s := &sidecar{w: w, nic: w.net.attach(host)}
+	cfg := proxy.DefaultConfig()
+	cfg.Log = slog.New(log).With("proxy", host)
+	cfg.AwaitThaw = s.awaitThaw
+	cfg.Targets = func() ([]client.Target, error) { return []client.Target{{Host: frontAddr("limitd.test", async)}}, nil }
+	cfg.Lookup = func(context.Context, string) (ips []string, _ error) {
+		for _, m := range w.inUse() {
+			ips = append(ips, m.ip())
+		}
+		return ips, nil
+	}
+	cfg.Dial = func(ctx context.Context, addr string) (watch.Socket, error) {
+		s.awaitThaw()
+		defer s.awaitThaw()
+		deadline, _ := ctx.Deadline()
+		c, err := s.nic.Dial(ctx, addr, deadline)
 		if err != nil {
-			return
+			return nil, &net.OpError{Op: "dial", Err: errors.Unwrap(err)}
 		}
-		reply, err := s.deliver(command[:n])
-		if err != nil {
-			return
-		}
-		if !reply.KeepsQueue {
-			s.queue = nil
-		}
-		s.session, s.queue = reply.Session, append(s.queue, reply.Queue...)
-		s.announce(command[:n])
-		if _, err := client.Write(reply.Replies); err != nil {
-			return
-		}
+		return wrap(s, c.(*conn)), nil
 	}
+	p, _ := proxy.New(cfg) // only Targets could fail
+	s.listener, s.ready = p.Inner(), p.Ready
+	w.proxies.Store(host, s)
+	ctx, stop := context.WithCancel(context.Background())
+	s.stop = stop
+	w.running.Go(func() { p.Serve(ctx, s.listener) })
+	return s
 }
 
-var errNoAnswer = errors.New("no node has answered")
-
-// deliver sends copies of a command until one is answered.
-func (s *proxySession) deliver(command []byte) (*protocol.Reply, error) {
-	s.number++
-	q := protocol.Request{Slot: s.slot, Number: s.number, Commands: command}
-	if s.rng.IntN(4) == 0 {
-		s.leave()
-	}
-	for deadline := time.Now().Add(proxyTimeout); time.Now().Before(deadline); time.Sleep(between(s.rng, 0, proxyPause)) {
-		if s.node == nil && s.connect(deadline) != nil {
-			s.leave()
-			continue
-		}
-		s.node.SetDeadline(deadline)
-		if q.Flags == 0 && s.rng.IntN(10) == 0 {
-			defer s.holdBack(q)()
-			q.Flags = protocol.Again
-			continue
-		}
-		reply, err := exchange(s.node, s.in, q)
-		switch {
-		case err != nil, reply.Outcome == protocol.InDoubt, s.rng.IntN(10) == 0:
-			q.Flags = protocol.Again
-		case reply.Outcome != protocol.Undecided:
-			return reply, nil
-		}
-		s.leave()
-	}
-	return nil, errNoAnswer
+// connect opens a client's connection. The proxy must not have been stopped.
+func (s *sidecar) connect() net.Conn {
+	c, _ := s.listener.Dial(context.Background())
+	return c
 }
 
-// holdBack leaves the node, and returns a function that has the request arrive there after all.
-func (s *proxySession) holdBack(q protocol.Request) (release func()) {
-	node, in := s.node, s.in
-	s.node = nil
-	return func() {
-		s.w.later(func() {
-			defer node.Close()
-			node.SetDeadline(time.Now().Add(proxyTimeout))
-			exchange(node, in, q)
-		})
-	}
+// freeze stops the proxy for d. Each of its goroutines runs until it next uses the network or the watcher.
+func (s *sidecar) freeze(d time.Duration) { s.thawAt.Store(time.Now().Add(d).UnixNano()) }
+
+func (s *sidecar) awaitThaw() { time.Sleep(time.Until(time.Unix(0, s.thawAt.Load()))) }
+
+// faultyConn is a proxy's connection to a node. It breaks after one batch in ten. The node still gets that
+// batch, half of the time so late that the resend overtakes it.
+type faultyConn struct {
+	*conn
+	of *sidecar
 }
 
-func exchange(node net.Conn, in *protocol.Reader, q protocol.Request) (*protocol.Reply, error) {
-	if _, err := node.Write(q.Append(nil)); err != nil {
-		return nil, err
-	}
-	reply, room := new(protocol.Reply), func(int) bool { return true }
-	err := in.Reply(reply, room)
-	if err == protocol.ErrWaiting {
-		err = in.Reply(reply, room)
-	}
-	return reply, err
+func (c faultyConn) Read(b []byte) (int, error) {
+	defer c.of.awaitThaw()
+	return c.conn.Read(b)
 }
 
-// connect restores the session at a random node.
-func (s *proxySession) connect(deadline time.Time) (err error) {
-	if s.node, err = s.w.dial(s.rng, s.async); err != nil {
-		return err
-	}
-	s.in = protocol.NewReader(s.node)
-	if len(s.session) == 0 {
-		return nil
-	}
-	s.node.SetDeadline(deadline)
-	if _, err := s.node.Write(protocol.AppendResume(nil, s.session, s.queue)); err != nil {
-		return err
-	}
-	return s.in.OK()
-}
-
-func (s *proxySession) leave() {
-	if s.node != nil {
-		s.node.Close()
-		s.node = nil
-	}
-}
-
-// moment is a place between two commands of a session, at which a fault kills the leader.
-type moment struct {
-	name  string
-	after string // a part of the command before it
-	async bool
-}
-
-var moments = [...]moment{
-	{"inside MULTI", "\nDECRBY\r", false},
-	{"between WATCH and EXEC", "\nWATCH\r", false},
-	{"before WAIT", "\nINCR\r", true},
-}
-
-func (m moment) count() string { return "leaders killed " + m.name }
-
-// announce tells a fault that waits for it that a command has been answered.
-func (s *proxySession) announce(command []byte) {
-	for i, m := range moments {
-		if s.async == m.async && bytes.Contains(command, []byte(m.after)) {
-			select {
-			case s.w.reached[i] <- struct{}{}:
-			default:
-			}
+func (c faultyConn) Write(b []byte) (int, error) {
+	c.of.awaitThaw()
+	n, err := c.conn.Write(b)
+	if w := c.of.w; err == nil && protocol.BeginsBatch(b) {
+		switch w.chance(20) {
+		case 0:
+			w.count(countProxyLost, 1)
+			c.Close()
+		case 1:
+			w.count(countProxyLate, 1)
+			c.delay(time.Duration(w.chance(int(lateMost))))
+			c.Close()
 		}
 	}
-}
-
-// momentFaults returns a fault for each moment.
-func (w *world) momentFaults() (all []fault) {
-	for i, at := range moments {
-		all = append(all, fault{"kill " + at.name, 3, func(w *world, rng *rand.Rand) func() {
-			power := rng.IntN(2) == 0
-			select {
-			case <-w.reached[i]:
-			case <-time.After(5 * time.Second):
-				return nil
-			}
-			m := w.leader()
-			if m == nil {
-				return nil
-			}
-			w.count(at.count(), 1)
-			return w.kill(power, m)
-		}})
-		w.reached[i] = make(chan struct{})
-	}
-	return all
+	return n, err
 }

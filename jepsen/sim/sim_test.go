@@ -34,7 +34,7 @@ var (
 	keep    = flag.Bool("keep-going", false, "run all seeds, though one has failed")
 
 	replace    = flag.Bool("replace", false, "let a platform replace the nodes")
-	oracleOnly = flag.Bool("oracle-only", false, "leave out the workloads of package invariant")
+	oracleOnly = flag.Bool("oracle-only", false, "leave out the proxies and the workloads of package invariant")
 )
 
 // inChild says that this process is one seed. A bubble leaves its channels behind in
@@ -151,7 +151,7 @@ func required(minutes float64) []string {
 	}
 	names := []string{countResent, countLate, countForwardLost, countForwardLate, countRecalled}
 	if minutes >= 20 && !*oracleOnly && !*replace {
-		names = append(names, countRecalledLater)
+		names = append(names, countRecalledLater, countProxyLost, countProxyLate, countFrozenCalls, countOutageStarts, countHidden, countRefused, countInDoubt)
 		for _, m := range moments {
 			names = append(names, m.count())
 		}
@@ -218,7 +218,7 @@ func runChild(seed uint64) (Result, error) {
 		args = append(args, "-diary", *diaries)
 	}
 	cmd := exec.CommandContext(ctx, os.Args[0], args...)
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", inChild, seed), "LIMITD_SIM_DIR="+dir, "GOTRACEBACK=all")
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", inChild, seed), "LIMITD_SIM_DIR="+dir, "GOTRACEBACK=all", "GOGC=400")
 	cmd.Env = append(cmd.Env, childEnv...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // and its goroutines tell

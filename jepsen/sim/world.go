@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +21,7 @@ type Config struct {
 	Length time.Duration // virtual time of faults
 	Dir    string        // for the nodes' files; emptied afterwards
 
-	OracleOnly bool // leave out the workloads of package invariant
+	OracleOnly bool // leave out the proxies and the workloads of package invariant
 	Replace    bool // nodes discover each other, and a platform replaces them
 
 	Regional string // run the workload of package regional instead, with these faults of its own
@@ -66,6 +67,8 @@ type world struct {
 	clients  clients
 	diary    diary
 
+	proxies sync.Map                    // the latest *sidecar of each host
+	proxied bool                        // nodes listen for proxies
 	lossy   bool                        // nodes forward through a lossyRouter
 	reached [len(moments)]chan struct{} // a session is at that moment
 
@@ -92,6 +95,7 @@ const (
 	streamHandovers
 	streamMachines = 100
 	streamClients  = 200
+	streamCallers  = 300
 )
 
 func newWorld(cfg Config) *world {
@@ -131,7 +135,7 @@ func emptyWorld(seed uint64, dir string) *world {
 
 // build makes the network and the machines.
 func (w *world) build(size int) {
-	var addrs []string
+	addrs := slices.Clone(proxyHosts[:])
 	for i := range size {
 		id := fmt.Sprintf("n%d", i+1)
 		m := cluster.Member{ID: id, Resp: fmt.Sprintf("10.0.0.%d:6379", i+1), Peer: fmt.Sprintf("10.0.0.%d:7000", i+1)}
@@ -144,6 +148,9 @@ func (w *world) build(size int) {
 		m.dir = filepath.Join(w.dir, member.ID)
 		m.wrong.Store(m.rng.Int64N(int64(2*time.Hour)) - int64(time.Hour))
 		m.boot()
+		for _, async := range []bool{false, true} {
+			w.net.hosts[frontAddr(m.ip(), async)] = w.net.hosts[member.Peer]
+		}
 		w.machines = append(w.machines, m)
 	}
 }
@@ -155,6 +162,7 @@ func Run(cfg Config) Result {
 	}
 	w := newWorld(cfg)
 	w.lossy = true
+	w.proxied = !cfg.OracleOnly
 	w.begin()
 	begun := time.Now()
 	if err := os.MkdirAll(w.dir, 0o700); err != nil {
