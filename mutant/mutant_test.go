@@ -79,7 +79,7 @@ func parsePackage(t *testing.T, fset *token.FileSet, dir string, patched map[str
 // compiledPackages imports the packages of the server, the mirror and limitd shard from the build cache.
 func compiledPackages(t *testing.T, fset *token.FileSet) types.Importer {
 	list := exec.Command("go", "list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}",
-		"limitd/internal/server", "limitd/internal/proxy/mirror", "limitd/internal/cli/mirrorctl", "limitd/internal/cli/shardctl")
+		"limitd/internal/server", "limitd/internal/proxy/...", "limitd/internal/cli/mirrorctl", "limitd/internal/cli/shardctl")
 	list.Stderr = t.Output()
 	out, err := list.Output()
 	must(t, err)

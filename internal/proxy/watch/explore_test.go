@@ -60,3 +60,13 @@ func TestLargeFleetRechecksLessOften(t *testing.T) {
 		})
 	}
 }
+
+func TestCallDoesNotWaitForADialThatIsSpread(t *testing.T) {
+	w, now := inFleet(2000), time.Now()
+	w.View().NodesUp = 1
+	w.resolved = now
+	w.addresses["a"] = &address{last: &Node{state: broken, failed: now}, dial: dialRecord{ended: now, place: 1}}
+	if !w.sweptSince(now) {
+		t.Error("the sweep counts as unfinished")
+	}
+}

@@ -127,7 +127,7 @@ func (w *Watcher) sweptSince(t time.Time) bool {
 	}
 	for _, a := range w.addresses {
 		heard := (a.last.answers() || a.last.is(refused)) && a.last.probed.After(t)
-		failed := a.err != nil && !w.dialIsDue(a)
+		failed := (a.err != nil || a.last.is(broken)) && !w.dialIsDue(a)
 		if !heard && !failed {
 			return false
 		}
