@@ -212,3 +212,13 @@ func TestNewConnectionDoesNotHideThatTheOthersWereDropped(t *testing.T) {
 		c.takes("INCR k", ":2", 0, time.Second)
 	})
 }
+
+// The targets carry the certificates.
+func TestTargetsAreReadAtOnceWhileANodeIsDown(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.restartProxy(r.net.FreeAddr())
+		time.Sleep(time.Second)
+		r.list(r.nodes[0].addr)
+		r.dial(r.addr).takes("INCR k", ":1", 0, 410*ms)
+	})
+}

@@ -241,3 +241,31 @@ func TestOldAnswerOfASurvivorDoesNotDateTheOutage(t *testing.T) {
 		r.dial(r.addr).do("INCR k", ":1")
 	})
 }
+
+func TestSweepOfAFailedSessionMakesNoOtherCallFail(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.each((*rigNode).kill)
+		r.beginOutage()
+		failed := r.dial(r.addr)
+		failed.do("INCR k", "-CLUSTERDOWN")
+		time.Sleep(1500 * ms)
+		r.Down.Store(false)
+		r.nodes[0].restart()
+		r.nodes[0].delay.Store(int64(20 * ms))
+		failed.do("INCR k", "-CLUSTERDOWN")
+		r.dial(r.addr).do("INCR k", ":1")
+	})
+}
+
+// The leader is gone again before a probe has seen it.
+func TestDecidedBatchEndsAnOutage(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.each(func(n *rigNode) { n.cutOff.Store(true) })
+		r.beginOutage()
+		r.Down.Store(false)
+		c := r.dial(r.addr)
+		c.do("INCR k", ":1")
+		r.Down.Store(true)
+		c.takes("INCR k", "-CLUSTERDOWN", waitsFor, waitsFor+10*ms)
+	})
+}

@@ -15,17 +15,17 @@
 // Each batch begins in Waiting. Its patience is the timeout less timers.LastAttempts, or ends earlier when the
 // cluster is Down.
 //
-//	State    The session                            It changes to
-//	Waiting  waits until some node knows a leader   Sending then, or Last when its patience is over
-//	Sending  sends a copy, to the leader if it can  Answered, or Waiting if the attempt fails
-//	Last     asks any node to answer as it can      Answered, or Failed once it has tried all or the timeout is over
+//	State    The session                                     It changes to
+//	Waiting  waits until a node knows a leader (awaitLeader) Sending then, or Last when its patience is over
+//	Sending  sends a copy, to the leader if it can (attempt) Answered, Waiting after an error, or Failed if isFinal
+//	Last     asks the nodes in turn to answer as they can    Answered, Sending if a leader appears in time, or Failed
 //
 // In Last, a node without a leader answers with an error, or as a policy's on_error says. In Failed, the proxy
-// writes the errors itself, and the session ends. An error that no other node would cure also leads there.
+// writes the errors itself, and the session ends. A batch also fails after timers.ResendWithin of freezes.
 // With --sharded, another shard may answer in Waiting or Last; see standin.go. A command that cannot move,
 // such as SUBSCRIBE, ties the session to its node instead; see relay.go.
 //
-// In any state, a batch is in doubt once a copy has left the proxy and no node has said that it had no effect.
+// In any state, a batch is in doubt once a copy has left the proxy, unless its node says that this copy had no effect.
 // Only an answer ends the doubt. Until then, its copies say so, it goes to no other history or shard, and its
 // error is INDOUBT.
 package proxy

@@ -118,6 +118,16 @@ var fleetPhases = []fleetPhase{
 	{name: "a killed leader", total: 2.5, peak: 0.36, run: func(f *fleet) { f.lasting(6*time.Second, f.w.kill(false, f.w.leader())) }},
 	{name: "a hung leader", total: 1.2, peak: 0.2, run: func(f *fleet) { f.lasting(6*time.Second, f.w.pause(f.w.leader())) }},
 	{name: "the leader's packets dropped", total: 2.8, peak: 0.38, run: func(f *fleet) { f.lasting(15*time.Second, f.w.unplug(f.w.leader())) }},
+	{name: "two restarts and a partition", total: 4.8, peak: 0.6, run: func(f *fleet) {
+		leader := f.w.leader()
+		for _, m := range f.w.machines {
+			if m != leader {
+				f.lasting(time.Second, f.w.kill(false, m))
+				time.Sleep(4 * time.Second)
+			}
+		}
+		f.lasting(10*time.Second, f.w.cut(func(from, to *machine) bool { return from == leader || to == leader }))
+	}},
 	{name: "a slow moment on all nodes", total: 1.2, peak: 0.35, run: func(f *fleet) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -128,7 +138,7 @@ var fleetPhases = []fleetPhase{
 	{name: "a lost quorum", recovery: findNode, total: 4.8, peak: 0.38, run: func(f *fleet) { f.lasting(15*time.Second, f.w.kill(false, f.w.machines[1:]...)) }},
 	{name: "a majority's packets dropped", recovery: findNode, total: 5.3, peak: 0.38, run: func(f *fleet) { f.lasting(15*time.Second, f.w.unplug(f.w.machines[1:]...)) }},
 	// Each node needs 4 s for the handshakes.
-	{name: "all packets dropped", recovery: 5 * time.Second, total: 7.5, peak: 0.85, run: func(f *fleet) {
+	{name: "all packets dropped", recovery: 5 * time.Second, total: 7.8, peak: 0.85, run: func(f *fleet) {
 		f.lasting(15*time.Second, f.w.cutPaths(proxyPaths(false, f.w.machines...)))
 	}},
 }

@@ -39,6 +39,8 @@ type sidecar struct {
 	ready    func() bool
 	answered atomic.Int64 // when the last call was sent that it has answered, in Unix ns
 	thawAt   atomic.Int64 // Unix ns
+
+	droppedInOutage atomic.Int64 // when its links were last dropped while it knew no leader
 }
 
 // startProxy starts a proxy whose network breaks some batches.

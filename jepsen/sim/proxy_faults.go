@@ -19,10 +19,10 @@ var proxyFaults = []fault{
 	}},
 	{"NAT forgets", 3, func(w *world, _ *rand.Rand) func() {
 		for host, s := range w.proxies.Range {
-			// A proxy that knows of an outage fails its next call sooner than it can find a link dropped.
-			if host == busyHost || s.(*sidecar).ready() {
-				w.net.forget(host.(string))
+			if s := s.(*sidecar); host != busyHost && !s.ready() {
+				s.droppedInOutage.Store(time.Now().UnixNano())
 			}
+			w.net.forget(host.(string))
 		}
 		return nil
 	}},

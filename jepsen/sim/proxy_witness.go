@@ -14,8 +14,9 @@ import (
 const (
 	// findLeader is how long a proxy may take to use a new leader, and findNode to reach a node that has returned.
 	findLeader, findNode = time.Second, 2 * time.Second
-	// leastWait is how long calls must wait for the next leader: P10's 2.1 s, less the last call's head start.
-	leastWait = 1800 * time.Millisecond
+	// fullWait is how long a call waits for a leader, by P10. It may fail sooner in an outage that is leastWait
+	// old. The difference allows for the nodes' estimate of its start.
+	fullWait, leastWait = 2100 * time.Millisecond, 1800 * time.Millisecond
 )
 
 // witness writes at the leader ten times a second, and so knows when a proxy could have had an answer.
@@ -71,10 +72,12 @@ func (wt *witness) objection(s *sidecar, sent time.Time) string {
 	wt.mu.Lock()
 	defer wt.mu.Unlock()
 	host := s.nic.host.addr
-	if wt.serves(host, 0) {
+	// A proxy that knows of an outage fails a call sooner than it can find its links dropped.
+	excused := s.droppedInOutage.Load() > s.answered.Load() && time.Since(sent) < fullWait
+	if wt.serves(host, 0) && !excused {
 		return fmt.Sprintf("%s has served for %s", wt.leader.name, time.Since(wt.first))
 	}
-	if time.Since(sent) >= leastWait {
+	if time.Since(sent) >= fullWait || excused {
 		return ""
 	}
 	if ago := time.Since(time.Unix(0, s.answered.Load())); ago < leastWait {

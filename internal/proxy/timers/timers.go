@@ -60,7 +60,7 @@ const (
 	Recheck     = 30 * time.Second // between dials that only show an expired certificate or a repointed load balancer
 	Resolve     = time.Second      // at least between lookups, to spare DNS, and the timeout of one
 	ResolveSoon = 200 * ms         // the same without a leader, which may have a new address
-	Reload      = 10 * time.Second // between reads of the certificates, which nobody need announce
+	Reload      = 10 * time.Second // between reads of the certificates while all nodes are up, in case no SIGHUP comes
 	Forget      = 2 * Handshake    // a node that is down and no longer listed; until then, it may only be paused
 	Report      = 2 * time.Minute  // another cluster behind a load balancer, so that its alert outlasts some rechecks
 )

@@ -80,7 +80,7 @@ func (w *Watcher) reloadAndRedial(ctx context.Context) {
 
 // reload reads the targets and their certificates again, if that is due.
 func (w *Watcher) reload() error {
-	if time.Since(w.loaded) < timers.Reload {
+	if w.View().err == nil && time.Since(w.loaded) < timers.Reload {
 		return nil
 	}
 	targets, err := w.cfg.Targets()

@@ -106,17 +106,20 @@ func (w *Watcher) dialIsDue(a *address) bool {
 // probes. If thousands of proxies made theirs at once, calls would slow down until the proxies gave the nodes
 // up, and dialled them all again.
 //
-// A proxy can afford the wait while any node is up, because that one forwards its calls or tells it of a leader.
-// A busy one that lacks the leader waits less: its hurried sweeps would soon cost more than the handshake.
+// A proxy can afford the wait while another node forwards its calls, or will tell it of a leader.
 func (w *Watcher) spreadIsOver(a *address) bool {
-	overloaded := a.dial.slow && a.last.is(silent)
-	if w.View().NodesUp == 0 && !overloaded {
+	switch v := w.View(); {
+	case a.dial.slow && a.last.is(silent): // the node is overloaded already
+	case v.NodesUp == 0:
+		return true
+	case !a.works() && a.dial.ended.Before(v.outage.began): // once in an outage, as the survivors may be cut off
 		return true
 	}
 	waited := time.Since(a.dial.ended)
 	if a.last != nil {
 		waited = min(waited, time.Since(a.last.failed))
 	}
+	// Without the leader, a sweep counts as a whole backoff, or a busy proxy's probes would cost more than the handshake.
 	waited = max(waited, time.Duration(a.dial.leaderless)*timers.MaxBackoff)
 	return waited >= w.spread(timers.FleetSpread, a.dial.place)
 }
@@ -142,15 +145,15 @@ func (w *Watcher) planRecheck() {
 
 func (a *address) works() bool { return a.err == nil && a.last.answers() }
 
-// untried reports whether the first dial or the first probe is under way.
-func (a *address) untried() bool { return a.err == errNotProbed || a.last.is(isNew) }
-
-// mayYetAnswer reports whether it is too early to tell if an address works.
-func (a *address) mayYetAnswer() bool {
-	if os.IsTimeout(a.err) {
-		return a.dial.tries < 2 // one lost packet is enough for that
+// uncertain reports whether the news of an address is too little or too old to date an outage by.
+func (a *address) uncertain() bool {
+	switch {
+	case a.works():
+		return time.Since(a.last.probed) >= timers.Fresh
+	case os.IsTimeout(a.err) && a.dial.tries < 2: // one lost packet is enough for that
+		return true
 	}
-	return a.untried() || (a.err == nil && a.last.is(silent))
+	return a.err == nil || time.Since(a.dial.ended) >= timers.Fresh
 }
 
 // mostAddressesFail reports whether the addresses explain an outage.

@@ -36,6 +36,7 @@ func TestOnlyALargeFleetSpreadsItsDials(t *testing.T) {
 		for proxies, want := range map[int]bool{100: true, 2000: !c.waits} {
 			w, a := inFleet(proxies), &address{last: c.last, dial: c.dial}
 			w.View().NodesUp = c.nodesUp
+			w.View().outage.began = ago.Add(-2 * time.Hour)
 			a.dial.place = 0.5
 			if w.dialIsDue(a) != want {
 				t.Errorf("%s, with %d proxies: due should be %v", name, proxies, want)
@@ -68,5 +69,15 @@ func TestCallDoesNotWaitForADialThatIsSpread(t *testing.T) {
 	w.addresses["a"] = &address{last: &Node{state: broken, failed: now}, dial: dialRecord{ended: now, place: 1}}
 	if !w.sweptSince(now) {
 		t.Error("the sweep counts as unfinished")
+	}
+}
+
+func TestLargeFleetTriesAFailedAddressOnceInAnOutage(t *testing.T) {
+	w := inFleet(2000)
+	w.View().NodesUp = 1
+	for offset, want := range map[time.Duration]bool{-time.Second: true, time.Second: false} {
+		if w.dialIsDue(&address{dial: dialRecord{ended: w.View().outage.began.Add(offset), place: 1}}) != want {
+			t.Errorf("with the last dial %v after the outage began, due should be %v", offset, want)
+		}
 	}
 }

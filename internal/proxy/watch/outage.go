@@ -29,6 +29,7 @@ type facts struct {
 	newTerm  bool          // one has reported a later term than the last view had
 	watched  bool          // calls have kept the view fresh
 	freeze   time.Duration // that has just ended
+	decided  time.Duration // since a leader last decided a batch
 	reported time.Duration // the outage's age according to the survivors, or 0
 	stalled  time.Duration // its age according to a batch that saw no progress, or 0
 }
@@ -46,7 +47,7 @@ func (o outage) next(f facts) outage {
 	default:
 		age = f.now.Sub(o.began) - f.freeze
 	}
-	o.began = f.now.Add(-max(age, f.reported, f.stalled))
+	o.began = f.now.Add(-min(max(age, f.reported, f.stalled), f.decided))
 	return o
 }
 

@@ -38,6 +38,7 @@ func TestAgeAndStateOfAnOutage(t *testing.T) {
 		"a long freeze":              {69 * s, facts{freeze: 60 * s}, 0, electing},
 		"the survivors know more":    {s, facts{reported: 9 * s}, 9 * s, stale},
 		"or less":                    {9 * s, facts{reported: s}, 9 * s, stale},
+		"a batch was decided":        {9 * s, facts{reported: 9 * s, decided: s}, s, electing},
 		"a batch knows more":         {s, facts{stalled: 2 * s, watched: true}, 2 * s, down},
 	} {
 		o := outage{patience: 2 * s}
@@ -45,6 +46,7 @@ func TestAgeAndStateOfAnOutage(t *testing.T) {
 			o.began = now.Add(-c.before)
 		}
 		c.facts.now = now
+		c.facts.decided = cmp.Or(c.facts.decided, time.Hour)
 		o = o.next(c.facts)
 		if state, age := o.state(now, c.facts.watched), now.Sub(cmp.Or(o.began, now)); state != c.state || age != c.age {
 			t.Errorf("%s: state %d and age %v, want %d and %v", name, state, age, c.state, c.age)
@@ -74,16 +76,17 @@ func TestSurvivorAnswersInAnOutage(t *testing.T) {
 }
 
 func TestNodeThatMayBeCutOffDoesNotDateTheOutage(t *testing.T) {
+	recent := time.Now().Add(time.Hour)
 	survivor := func(lasted time.Duration) *address {
-		return &address{last: &Node{state: up, probed: time.Now().Add(time.Hour), status: link.Status{Gauges: link.Gauges{Outage: lasted}}}}
+		return &address{last: &Node{state: up, probed: recent, status: link.Status{Gauges: link.Gauges{Outage: lasted}}}}
 	}
 	kinds := map[rune]*address{
 		'H': survivor(time.Hour), 'S': survivor(time.Second),
-		'r': {err: io.EOF}, 'b': {last: &Node{state: broken}}, // refused and broken
-		'1': {err: os.ErrDeadlineExceeded, dial: dialRecord{tries: 1}}, '2': {err: os.ErrDeadlineExceeded, dial: dialRecord{tries: 2}},
+		'r': {err: io.EOF, dial: dialRecord{ended: recent}}, 'o': {err: io.EOF}, 'b': {last: &Node{state: broken}}, // refused now or long ago, and broken
+		'1': {err: os.ErrDeadlineExceeded, dial: dialRecord{ended: recent, tries: 1}}, '2': {err: os.ErrDeadlineExceeded, dial: dialRecord{ended: recent, tries: 2}},
 		'u': {err: errNotProbed}, 'm': {last: &Node{state: silent}}, // untried and mute
 	}
-	for addresses, want := range map[string]time.Duration{"Hrb": time.Hour, "HSrrr": time.Second, "H22": time.Hour, "H12": 0, "H": 0, "HSr": 0, "Hru": 0, "Hrm": 0, "rrr": 0} {
+	for addresses, want := range map[string]time.Duration{"Hrr": time.Hour, "Hro": 0, "Hrb": 0, "HSrrr": time.Second, "H22": time.Hour, "H12": 0, "H": 0, "HSr": 0, "Hru": 0, "Hrm": 0, "rrr": 0} {
 		w := idleWatcher()
 		for i, kind := range addresses {
 			a := kinds[kind]

@@ -32,7 +32,9 @@ func (w *Watcher) Hurry() { w.sweepNow.send() }
 
 // HurryForCall is Hurry for a call that is kept waiting.
 func (w *Watcher) HurryForCall() {
-	w.called.set()
+	if w.state() != stale { // which only a finished sweep may end
+		w.called.set()
+	}
 	w.Hurry()
 }
 
@@ -106,8 +108,8 @@ func (w *Watcher) refresh() {
 	}
 	began := time.Now()
 	for pause := time.Millisecond; !w.sweptSince(began.Add(-timers.HurriedSweeps)); pause += pause / 2 {
-		v, patience := w.View(), timers.Refresh
-		if v.InOutage() && v.NodesUp > 0 {
+		patience := timers.Refresh
+		if v := w.View(); v.InOutage() && v.NodesUp > 0 {
 			patience = timers.BriefRefresh
 		}
 		left := min(patience, w.cfg.Timeout/4) - time.Since(began)

@@ -103,5 +103,5 @@ func (w *Watcher) isDeposed(status link.Status, asked time.Time) bool {
 	if leader == nil || status.Role != link.Leader || !w.history.serves(status.History) {
 		return false
 	}
-	return status.Term < leader.status.Term && !asked.Before(w.leaderSince)
+	return status.Term < leader.Status.Term && !asked.Before(w.leaderSince)
 }

@@ -14,17 +14,26 @@ import (
 )
 
 // NoteDecided says that a leader has decided a batch.
-func (w *Watcher) NoteDecided() { w.decided.set() }
+func (w *Watcher) NoteDecided() {
+	w.decided.set()
+	if w.View().InOutage() {
+		w.republish(facts{})
+	}
+}
 
 // NoteTimeout says that a batch has waited in vain. If no other was decided meanwhile, that dates an outage back. The
 // nodes need over a second to notice that all their disks hang, and calls would otherwise queue for that much longer.
 func (w *Watcher) NoteTimeout(waited time.Duration) {
 	stalled := waited - timers.Detection
 	if w.decided.age() >= waited && stalled > time.Since(w.View().outage.began) { // most calls need no lock
-		w.lock()
-		defer w.mu.Unlock()
-		w.publishWith(facts{stalled: stalled})
+		w.republish(facts{stalled: stalled})
 	}
+}
+
+func (w *Watcher) republish(f facts) {
+	w.lock()
+	defer w.mu.Unlock()
+	w.publishWith(f)
 }
 
 var errForeign = errors.New("the node belongs to another cluster")
@@ -42,6 +51,7 @@ func (w *Watcher) publishWith(f facts) {
 	f.led = len(v.Led) > 0
 	f.newTerm = v.term > old.term
 	f.watched = w.watched()
+	f.decided = w.decided.age()
 	f.reported = w.reportedOutage(v)
 	v.outage = old.outage.next(f)
 	w.noteChanges(old, v, freeze > 0)
@@ -92,15 +102,11 @@ func (w *Watcher) reportedOutage(v *View) time.Duration {
 		return 0
 	}
 	for _, a := range w.addresses {
-		outdated := a.works() && time.Since(a.last.probed) >= timers.Fresh
-		if outdated || a.mayYetAnswer() {
+		if a.uncertain() {
 			return 0
 		}
 	}
-	age := w.decided.age()
-	for _, p := range v.survivors {
-		age = min(age, p.Status.Outage)
-	}
+	age := slices.MinFunc(v.survivors, func(a, b Peer) int { return cmp.Compare(a.Status.Outage, b.Status.Outage) }).Status.Outage
 	for _, n := range w.nodes { // the survivors may have been cut off before the others failed
 		if w.history.serves(n.status.History) {
 			age = min(age, time.Since(n.ledAt))
@@ -125,13 +131,7 @@ func (w *Watcher) chooseHistory(now time.Time, before int) int {
 		}
 	}
 	if before == 0 && len(s.sightings) > 0 && !w.history.served.Known() {
-		time.AfterFunc(timers.MajorityChoice, func() { // a dead address causes no new view
-			w.lock()
-			defer w.mu.Unlock()
-			if w.ctx.Err() == nil && !w.history.served.Known() {
-				w.publish()
-			}
-		})
+		time.AfterFunc(timers.MajorityChoice, func() { w.republish(facts{}) }) // a dead address causes no new view
 	}
 	if len(s.sightings) > 1 && (len(s.sightings) > before || w.history.served != previous) && w.history.served.Known() {
 		var clusters []string
@@ -167,7 +167,7 @@ func (w *Watcher) survey() (s survey) {
 		}
 		s.listed++
 		listed[a.last]++
-		if a.untried() {
+		if a.err == errNotProbed || a.last.is(isNew) {
 			s.untried++
 		}
 	}
@@ -198,22 +198,17 @@ func (w *Watcher) noteChanges(old, v *View, thawed bool) {
 		w.cfg.Log.Warn("no node that is up knows a leader")
 	}
 	if v.Leader != nil && (old.Leader == nil || old.Leader.Node != v.Leader.Node) {
-		w.noteLeader(v.Leader.Node)
+		w.cfg.Log.Info("found the leader", "node", v.Leader.addr(), "id", v.Leader.id, "term", v.Leader.Status.Term)
+		w.leaderSince = time.Now()
+		for _, p := range v.Led {
+			if p.Node != v.Leader.Node && p.Status.Role == link.Leader {
+				p.wake.send() // to learn whether the former leader knows of the new one
+			}
+		}
 	}
 	cannotResend := len(usable) > 0 && !slices.ContainsFunc(usable, func(p Peer) bool { return p.Status.Numbered })
 	if cannotResend && !w.cannotResend {
 		w.cfg.Log.Warn("the cluster is below feature level 7, so the proxy cannot resend; start or upgrade all members")
 	}
 	w.cannotResend = cannotResend || (w.cannotResend && len(usable) == 0)
-}
-
-// noteLeader has the former leader probed at once, to learn whether it knows of the new one.
-func (w *Watcher) noteLeader(leader *Node) {
-	w.cfg.Log.Info("found the leader", "node", leader.addr(), "id", leader.status.Node, "term", leader.status.Term)
-	w.leaderSince = time.Now()
-	for _, n := range w.nodes {
-		if n != leader && n.status.Role == link.Leader {
-			n.wake.send()
-		}
-	}
 }

@@ -18,8 +18,8 @@
 //	Broken   the connection has failed; only a new dial can change that
 //
 // To give a node up is to close its borrowed connections, so that their batches go elsewhere. That happens at
-// once in Deposed and Silent. Otherwise the node has timers.Silence, because one that stops still answers.
-// A node that stays out of Up is forgotten, once no listed address leads to it.
+// once in Deposed and Silent. In Broken and Refused it takes timers.Silence, because a stopping node still answers.
+// A node of no use is forgotten once no listed address leads to it, and all are after a long freeze.
 //
 // # The states of the cluster
 //
@@ -31,14 +31,15 @@
 //	Down      get an error or on_error at once  Stale, when no call has asked for a sweep for timers.Fresh
 //	Stale     first wait for one sweep          Down after it, or Electing if a sweep shows a later term
 //
-// Every state changes to Led when a node knows a leader. [outage.next] has the rules for an outage's age.
+// Every state changes to Led when a node knows a leader. [outage.next] gives an outage's age. The survivors
+// or a batch can show it to be older, which shortens or skips Electing. After a freeze of a minute, it begins again.
 //
 // # Terms
 //
 //   - An address is listed while one of the configured names resolves to it. It works if its last dial has led
 //     to a node that is Up or Deposed.
 //   - A history is a cluster's ID and generation. The proxy serves one, as [chooser] decides.
-//   - A survivor is a node that is Up in an outage.
+//   - A survivor is a node that is Up in an outage. Only the best informed ones get batches.
 //   - A freeze is a time in which the process does not run, as between two invocations on AWS Lambda. It does not
 //     count towards an outage, a batch's timeout or a move to another history.
 package watch
