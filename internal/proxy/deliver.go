@@ -176,11 +176,8 @@ func (s *session) awaitLeader(d *delivery) (v *watch.View, last, answered bool) 
 		if !v.InOutage() || last || answered {
 			return v, last, answered
 		}
-		select {
-		case <-v.Outdated:
-		case <-time.After(left):
-			s.p.nodes.Beat() // so that all of this wait counts, if a freeze follows
-		}
+		v.AwaitChange(left)
+		s.p.nodes.Beat() // so that all of this wait counts, if a freeze follows
 	}
 }
 

@@ -222,3 +222,11 @@ func TestTargetsAreReadAtOnceWhileANodeIsDown(t *testing.T) {
 		r.dial(r.addr).takes("INCR k", ":1", 0, 410*ms)
 	})
 }
+
+func TestPoolDialsAgainIfItsLoadBalancerLeadsToANodeThatHangs(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.nodes[1].silent.Store(true)
+		r.restartProxy(r.balancer(func(number int64) int64 { return 1 - number%2 }))
+		r.dial(r.addr).takes("INCR k", ":1", 600*ms, 900*ms)
+	})
+}

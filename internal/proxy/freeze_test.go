@@ -127,3 +127,22 @@ func TestLastAttemptThatAFreezeInterruptsFindsTheLeader(t *testing.T) {
 		r.dial(r.addr).do("INCR k", ":1")
 	})
 }
+
+func TestFreezeIsNoPartOfTheWaitForAFreshView(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.each((*rigNode).kill)
+		r.beginOutage()
+		r.each(func(n *rigNode) {
+			n.restart()
+			n.unplugged.Store(true)
+			n.delay.Store(int64(20 * ms))
+		})
+		c := r.dial(r.addr)
+		c.send("INCR k")
+		time.Sleep(10 * ms)
+		r.Down.Store(false)
+		r.each(func(n *rigNode) { n.unplugged.Store(false) })
+		r.freeze(20 * time.Second)
+		c.expect(":1")
+	})
+}

@@ -269,3 +269,18 @@ func TestDecidedBatchEndsAnOutage(t *testing.T) {
 		c.takes("INCR k", "-CLUSTERDOWN", waitsFor, waitsFor+10*ms)
 	})
 }
+
+func TestCallAtTheEndOfThePatienceFirstLooksForALeader(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.idle()
+		r.DownFor.Store(int64(time.Minute))
+		r.Down.Store(true)
+		r.proxy.nodes.Hurry()
+		time.Sleep(waitsFor - 10*ms)
+		r.each((*rigNode).kill)
+		r.Down.Store(false)
+		r.nodes[0].restart()
+		r.nodes[0].delay.Store(int64(20 * ms))
+		r.dial(r.addr).do("INCR k", ":1")
+	})
+}

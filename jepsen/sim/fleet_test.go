@@ -138,7 +138,7 @@ var fleetPhases = []fleetPhase{
 	{name: "a lost quorum", recovery: findNode, total: 4.8, peak: 0.38, run: func(f *fleet) { f.lasting(15*time.Second, f.w.kill(false, f.w.machines[1:]...)) }},
 	{name: "a majority's packets dropped", recovery: findNode, total: 5.3, peak: 0.38, run: func(f *fleet) { f.lasting(15*time.Second, f.w.unplug(f.w.machines[1:]...)) }},
 	// Each node needs 4 s for the handshakes.
-	{name: "all packets dropped", recovery: 5 * time.Second, total: 7.8, peak: 0.85, run: func(f *fleet) {
+	{name: "all packets dropped", recovery: 6 * time.Second, total: 8, peak: 1, run: func(f *fleet) {
 		f.lasting(15*time.Second, f.w.cutPaths(proxyPaths(false, f.w.machines...)))
 	}},
 }

@@ -104,7 +104,7 @@ func (c faultyConn) Read(b []byte) (int, error) {
 }
 
 func (c faultyConn) Write(b []byte) (int, error) {
-	c.of.awaitThaw()
+	defer c.of.awaitThaw()
 	n, err := c.conn.Write(b)
 	if w := c.of.w; err == nil && protocol.BeginsBatch(b) {
 		switch w.chance(20) {

@@ -77,6 +77,7 @@ type Pool[C Conn] struct {
 	lent     map[C]bool    // false while parked
 	waiters  []*waiter[C]  // by deadline
 	dialers  int           // including those that pause after their dial
+	dialed   time.Time     // when the last of them began
 	dialErr  error         // set during the pause after a failed dial
 	failures int           // of dials, in a row
 
@@ -300,12 +301,17 @@ func (p *Pool[C]) Tidy() {
 
 // grow starts the dials that are needed and allowed.
 func (p *Pool[C]) grow() {
-	for p.active && p.ctx.Err() == nil && p.dialers < p.cfg.Dialers && len(p.overdue) == 0 {
+	for p.active && p.ctx.Err() == nil && len(p.overdue) == 0 {
+		dialers := p.dialers
+		if dialers == 1 && len(p.waiters) > 0 && len(p.lent) == 0 && p.dialErr == nil && time.Since(p.dialed) >= timers.Dropped {
+			dialers = 0 // its packets may be lost, or a load balancer has led it to a node that hangs
+		}
 		size := len(p.idle) + len(p.lent) + p.dialers
-		needed := size < p.cfg.Warm() || len(p.waiters) > p.dialers
-		if !needed || size >= p.cfg.Max {
+		needed := size < p.cfg.Warm() || len(p.waiters) > dialers
+		if !needed || size >= p.cfg.Max || dialers >= p.cfg.Dialers {
 			return
 		}
+		p.dialed = time.Now()
 		p.dialers++
 		go p.dial()
 	}

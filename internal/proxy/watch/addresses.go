@@ -145,7 +145,7 @@ func (w *Watcher) update(found map[string]client.Target) {
 	w.resolved = time.Now()
 	w.forgetNodes()
 	for addr, a := range w.addresses {
-		if !a.listed && a.last == nil {
+		if !a.listed && (a.last == nil || w.nodes[a.last.key] != a.last) {
 			a.stop()
 			delete(w.addresses, addr)
 		}

@@ -158,9 +158,4 @@ func (w *Watcher) forgetNodes() {
 			delete(w.nodes, key)
 		}
 	}
-	for _, a := range w.addresses {
-		if a.last != nil && w.nodes[a.last.key] != a.last {
-			a.last = nil
-		}
-	}
 }

@@ -55,10 +55,10 @@ func (o outage) state(now time.Time, watched bool) clusterState {
 	switch {
 	case o.began.IsZero():
 		return led
+	case !watched:
+		return stale
 	case now.Sub(o.began) < o.patience:
 		return electing
-	case watched:
-		return down
 	}
-	return stale
+	return down
 }

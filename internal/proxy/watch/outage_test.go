@@ -27,18 +27,18 @@ func TestAgeAndStateOfAnOutage(t *testing.T) {
 		age    time.Duration
 		state  clusterState
 	}{
-		"it begins":                  {0, facts{}, 0, electing},
-		"it goes on":                 {s, facts{}, s, electing},
+		"it begins":                  {0, facts{}, 0, stale},
+		"it goes on":                 {s, facts{watched: true}, s, electing},
 		"it lasts":                   {2 * s, facts{watched: true}, 2 * s, down},
 		"nobody calls":               {2 * s, facts{}, 2 * s, stale},
 		"it ends":                    {9 * s, facts{led: true, reported: 9 * s}, 0, led},
-		"a leader has come and gone": {9 * s, facts{newTerm: true}, 0, electing},
+		"a leader has come and gone": {9 * s, facts{newTerm: true}, 0, stale},
 		"an election has failed":     {9 * s, facts{newTerm: true, watched: true}, 9 * s, down},
-		"a freeze":                   {31 * s, facts{freeze: 30 * s}, s, electing},
-		"a long freeze":              {69 * s, facts{freeze: 60 * s}, 0, electing},
+		"a freeze":                   {31 * s, facts{freeze: 30 * s}, s, stale},
+		"a long freeze":              {69 * s, facts{freeze: 60 * s}, 0, stale},
 		"the survivors know more":    {s, facts{reported: 9 * s}, 9 * s, stale},
 		"or less":                    {9 * s, facts{reported: s}, 9 * s, stale},
-		"a batch was decided":        {9 * s, facts{reported: 9 * s, decided: s}, s, electing},
+		"a batch was decided":        {9 * s, facts{reported: 9 * s, decided: s}, s, stale},
 		"a batch knows more":         {s, facts{stalled: 2 * s, watched: true}, 2 * s, down},
 	} {
 		o := outage{patience: 2 * s}

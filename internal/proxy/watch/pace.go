@@ -32,7 +32,7 @@ func (w *Watcher) Hurry() { w.sweepNow.send() }
 
 // HurryForCall is Hurry for a call that is kept waiting.
 func (w *Watcher) HurryForCall() {
-	if w.state() != stale { // which only a finished sweep may end
+	if !w.isStale() { // which only a finished sweep may end
 		w.called.set()
 	}
 	w.Hurry()
@@ -41,7 +41,7 @@ func (w *Watcher) HurryForCall() {
 // watched reports whether calls have kept the view fresh.
 func (w *Watcher) watched() bool { return w.called.age() < timers.Fresh }
 
-func (w *Watcher) state() clusterState { return w.View().outage.state(time.Now(), w.watched()) }
+func (w *Watcher) isStale() bool { return w.View().outage.state(time.Now(), w.watched()) == stale }
 
 // keepSweeping makes the sweeps until ctx ends.
 func (w *Watcher) keepSweeping(ctx context.Context) {
@@ -77,22 +77,19 @@ func (w *Watcher) sweep() time.Duration {
 		return timers.HurriedSweeps
 	case w.history.leaving: // so that all proxies move at about the same time, after many samples
 		return timers.PatientSweeps
-	case w.state() == electing: // two elections must not pass for one long outage
+	case time.Now().Before(w.View().ElectingUntil()): // two elections must not pass for one long outage
 		return min(w.cfg.Timeout/3, timers.QuietSweeps)
 	}
 	return timers.QuietSweeps*4/5 + rand.N(timers.QuietSweeps*2/5) // proxies that have started together drift apart
 }
 
 // BeforeBatch must precede each batch. The view may be seconds old, which normally costs a hop or a
-// resend at worst. In two cases it would cost an error, so the batch first waits for a fresh one.
+// resend at worst. The batch first waits for a fresh one if it could cost an error: an outage may be over, or
+// the reply may name a shard whose port the proxy has yet to open.
 func (w *Watcher) BeforeBatch() {
-	switch {
-	case w.port != nil: // the reply may name a shard whose port the proxy has yet to open
+	if w.port != nil || w.isStale() {
 		w.refresh()
-	case w.View().Leader != nil:
-	case w.state() == stale: // the outage may be over
-		w.refresh()
-	default:
+	} else if w.View().Leader == nil {
 		w.HurryForCall()
 	}
 }
@@ -106,17 +103,17 @@ func (w *Watcher) refresh() {
 	if w.watched() {
 		return
 	}
-	began := time.Now()
-	for pause := time.Millisecond; !w.sweptSince(began.Add(-timers.HurriedSweeps)); pause += pause / 2 {
-		patience := timers.Refresh
-		if v := w.View(); v.InOutage() && v.NodesUp > 0 {
+	frozen, began := w.Frozen(), time.Now()
+	for pause := time.Millisecond; !w.sweptSince(began.Add(-timers.HurriedSweeps)); pause = min(pause*3/2, timers.LongestRetry) {
+		v, patience := w.View(), timers.Refresh
+		if v.InOutage() && v.NodesUp > 0 {
 			patience = timers.BriefRefresh
 		}
-		left := min(patience, w.cfg.Timeout/4) - time.Since(began)
+		left := min(patience, w.cfg.Timeout/4) + w.Frozen() - frozen - time.Since(began)
 		if left <= 0 {
 			return
 		}
-		time.Sleep(min(pause, left))
+		v.AwaitChange(min(pause, left))
 	}
 }
 

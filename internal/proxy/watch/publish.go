@@ -21,11 +21,11 @@ func (w *Watcher) NoteDecided() {
 	}
 }
 
-// NoteTimeout says that a batch has waited in vain. If no other was decided meanwhile, that dates an outage back. The
-// nodes need over a second to notice that all their disks hang, and calls would otherwise queue for that much longer.
+// NoteTimeout says that a batch has waited in vain. That dates an outage back, because the nodes need
+// over a second to notice that all their disks hang, and calls would otherwise queue for that much longer.
 func (w *Watcher) NoteTimeout(waited time.Duration) {
 	stalled := waited - timers.Detection
-	if w.decided.age() >= waited && stalled > time.Since(w.View().outage.began) { // most calls need no lock
+	if min(stalled, w.decided.age()) > time.Since(w.View().outage.began) { // most calls need no lock
 		w.republish(facts{stalled: stalled})
 	}
 }
@@ -62,12 +62,13 @@ func (w *Watcher) publishWith(f facts) {
 	if v.NodesUp > 0 {
 		w.announceNode()
 	}
-	close(old.Outdated)
+	old.outdate()
 }
 
 // collect returns a view with the nodes that are up, whose pools it resumes.
 func (w *Watcher) collect(old *View, histories int) *View {
-	v := &View{History: w.history.served, Histories: histories, NodeUp: old.NodeUp, Outdated: make(chan struct{}), err: w.lookupErr}
+	v := &View{History: w.history.served, Histories: histories, NodeUp: old.NodeUp, err: w.lookupErr}
+	v.current, v.outdate = context.WithCancel(context.Background())
 	if v.History == old.History {
 		v.term = old.term
 	}

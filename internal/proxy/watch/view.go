@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/internal/proxy/link"
 )
 
@@ -23,9 +24,10 @@ type View struct {
 	NodesUp   int
 	Leader    *Peer           // nil if none of the nodes leads
 	Led       []Peer          // the leader, and the followers that know one
-	Outdated  chan struct{}   // closed when there is a newer view
 	NodeUp    context.Context // ends when this view or a later one has a node
 
+	current   context.Context // ends when there is a newer view
+	outdate   context.CancelFunc
 	survivors []Peer // of the nodes that know no leader, those that can answer best
 	older     []Peer // nodes of a release without RL.BATCH
 	term      uint64 // the highest that a node of the history has reported
@@ -38,6 +40,9 @@ func (v *View) InOutage() bool { return !v.outage.began.IsZero() }
 
 // ElectingUntil returns when batches stop waiting for the end of an outage.
 func (v *View) ElectingUntil() time.Time { return v.outage.began.Add(v.outage.patience) }
+
+// AwaitChange waits until there is a newer view, for at most d.
+func (v *View) AwaitChange(d time.Duration) { osutil.Sleep(v.current, d) }
 
 // Candidates returns the nodes that can answer best.
 func (v *View) Candidates() []Peer {

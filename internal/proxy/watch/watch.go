@@ -23,16 +23,16 @@
 //
 // # The states of the cluster
 //
-// An outage is a time in which no node that is Up knows a leader. A new proxy is in Electing.
+// An outage is a time in which no node that is Up knows a leader. A new proxy is in one. The view is fresh while
+// calls ask for sweeps, and for timers.Fresh after that. The state follows from those two facts alone:
 //
-//	State     Its batches                       It changes to
-//	Led       are sent                          Electing, when an outage begins
-//	Electing  wait for a leader                 Down or Stale, when that is timers.Patience old
-//	Down      get an error or on_error at once  Stale, when no call has asked for a sweep for timers.Fresh
-//	Stale     first wait for one sweep          Down after it, or Electing if a sweep shows a later term
+//	Led       there is no outage; batches are sent
+//	Stale     there is one, by a view that is not fresh; the next batch waits for a sweep, which makes it fresh
+//	Electing  the view is fresh, and the outage is younger than timers.Patience; batches wait for a leader
+//	Down      the view is fresh, and the outage is older; batches get an error or on_error's answer at once
 //
-// Every state changes to Led when a node knows a leader. [outage.next] gives an outage's age. The survivors
-// or a batch can show it to be older, which shortens or skips Electing. After a freeze of a minute, it begins again.
+// [outage.next] gives the age. The survivors or a batch can show an outage to be older than the proxy has seen.
+// It begins again after a decided batch, after a freeze of a minute, or if a sweep in Stale finds a later term.
 //
 // # Terms
 //
@@ -154,7 +154,8 @@ func New(cfg Config, port Port, sessions Sessions) (*Watcher, error) {
 	if port != nil {
 		w.self = port.Self()
 	}
-	first := &View{outage: outage{patience: timers.Patience(cfg.Timeout)}.next(facts{now: now}), Outdated: make(chan struct{})}
+	first := &View{outage: outage{patience: timers.Patience(cfg.Timeout)}.next(facts{now: now})}
+	first.current, first.outdate = context.WithCancel(context.Background())
 	first.NodeUp, w.announceNode = context.WithCancel(context.Background())
 	w.current.Store(first)
 	w.pulse.Store(&pulse{at: now})
