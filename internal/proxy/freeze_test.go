@@ -129,20 +129,22 @@ func TestLastAttemptThatAFreezeInterruptsFindsTheLeader(t *testing.T) {
 }
 
 func TestFreezeIsNoPartOfTheWaitForAFreshView(t *testing.T) {
-	simulate(t, nil, func(t *testing.T, r *rig) {
-		r.each((*rigNode).kill)
-		r.beginOutage()
-		r.each(func(n *rigNode) {
-			n.restart()
-			n.unplugged.Store(true)
-			n.delay.Store(int64(20 * ms))
+	for _, freeze := range []time.Duration{2 * time.Second, 20 * time.Second} {
+		simulate(t, nil, func(t *testing.T, r *rig) {
+			r.each((*rigNode).kill)
+			r.beginOutage()
+			r.each(func(n *rigNode) {
+				n.restart()
+				n.unplugged.Store(true)
+				n.delay.Store(int64(20 * ms))
+			})
+			c := r.dial(r.addr)
+			c.send("INCR k")
+			time.Sleep(10 * ms)
+			r.Down.Store(false)
+			r.each(func(n *rigNode) { n.unplugged.Store(false) })
+			r.freeze(freeze)
+			c.expect(":1")
 		})
-		c := r.dial(r.addr)
-		c.send("INCR k")
-		time.Sleep(10 * ms)
-		r.Down.Store(false)
-		r.each(func(n *rigNode) { n.unplugged.Store(false) })
-		r.freeze(20 * time.Second)
-		c.expect(":1")
-	})
+	}
 }

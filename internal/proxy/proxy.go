@@ -18,10 +18,10 @@
 //	State    The session                                     It changes to
 //	Waiting  waits until a node knows a leader (awaitLeader) Sending then, or Last when its patience is over
 //	Sending  sends a copy, to the leader if it can (attempt) Answered, Waiting after an error, or Failed if isFinal
-//	Last     asks the nodes in turn to answer as they can    Answered, Sending if a leader appears in time, or Failed
+//	Last     asks the nodes in turn to answer as they can    Answered, Waiting if the cluster leaves Down, or Failed
 //
 // In Last, a node without a leader answers with an error, or as a policy's on_error says. In Failed, the proxy
-// writes the errors itself, and the session ends. A batch also fails after timers.ResendWithin of freezes.
+// writes the errors itself, and the session ends. A batch also fails at its timeout, or after timers.ResendWithin of freezes.
 // With --sharded, another shard may answer in Waiting or Last; see standin.go. A command that cannot move,
 // such as SUBSCRIBE, ties the session to its node instead; see relay.go.
 //

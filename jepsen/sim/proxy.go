@@ -40,7 +40,8 @@ type sidecar struct {
 	answered atomic.Int64 // when the last call was sent that it has answered, in Unix ns
 	thawAt   atomic.Int64 // Unix ns
 
-	droppedInOutage atomic.Int64 // when its links were last dropped while it knew no leader
+	// A proxy that knows of an outage fails a call sooner than it can find its links dropped.
+	excuses atomic.Int32 // how many more calls may fail for that reason
 }
 
 // startProxy starts a proxy whose network breaks some batches.

@@ -172,11 +172,14 @@ func (c *caller) call(freeze time.Duration) {
 			defer c.hangUp()
 		}
 		if !c.judge(k, reply) {
-			if fault := c.witness.objection(c.proxy, sent); fault != "" && !mayFail {
+			fault := c.witness.objection(c.proxy, sent)
+			mayFail = mayFail || fault == "" || (time.Since(sent) < fullWait+freeze && c.proxy.excuses.Add(-1) >= 0)
+			if !mayFail {
 				c.w.fail("P10: the proxy at %s fails %s after %s, although %s: %s", c.proxy.nic.host.addr, k.key, time.Since(sent), fault, reply)
 			}
 			continue
 		}
+		c.proxy.excuses.Store(0)
 		c.proxy.answered.Store(sent.UnixNano())
 		if freeze == 0 && c.w.leader() != leader {
 			c.w.count(countHidden, 1)

@@ -20,7 +20,7 @@ var proxyFaults = []fault{
 	{"NAT forgets", 3, func(w *world, _ *rand.Rand) func() {
 		for host, s := range w.proxies.Range {
 			if s := s.(*sidecar); host != busyHost && !s.ready() {
-				s.droppedInOutage.Store(time.Now().UnixNano())
+				s.excuses.Store(3)
 			}
 			w.net.forget(host.(string))
 		}

@@ -72,12 +72,10 @@ func (wt *witness) objection(s *sidecar, sent time.Time) string {
 	wt.mu.Lock()
 	defer wt.mu.Unlock()
 	host := s.nic.host.addr
-	// A proxy that knows of an outage fails a call sooner than it can find its links dropped.
-	excused := s.droppedInOutage.Load() > s.answered.Load() && time.Since(sent) < fullWait
-	if wt.serves(host, 0) && !excused {
+	if wt.serves(host, 0) {
 		return fmt.Sprintf("%s has served for %s", wt.leader.name, time.Since(wt.first))
 	}
-	if time.Since(sent) >= fullWait || excused {
+	if time.Since(sent) >= fullWait {
 		return ""
 	}
 	if ago := time.Since(time.Unix(0, s.answered.Load())); ago < leastWait {

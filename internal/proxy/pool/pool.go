@@ -49,7 +49,7 @@ type Conn interface {
 // Config configures a pool.
 type Config[C Conn] struct {
 	Dial    func() (C, error)
-	Dialers int        // how many dials may run at once
+	Dialers int        // how many dials may run at once, besides one that is stuck
 	Warm    func() int // connections that are kept open; nil: none
 	Max     int        // connections in all
 	// LongLoans says that a borrower may keep a connection for good, so nobody can count on its return.
@@ -302,8 +302,8 @@ func (p *Pool[C]) Tidy() {
 // grow starts the dials that are needed and allowed.
 func (p *Pool[C]) grow() {
 	for p.active && p.ctx.Err() == nil && len(p.overdue) == 0 {
-		dialers := p.dialers
-		if dialers == 1 && len(p.waiters) > 0 && len(p.lent) == 0 && p.dialErr == nil && time.Since(p.dialed) >= timers.Dropped {
+		dialers, starved := p.dialers, len(p.waiters) > 0 && len(p.lent) == 0
+		if stuck := dialers == 1 && p.dialErr == nil && time.Since(p.dialed) >= timers.Dropped; stuck && starved {
 			dialers = 0 // its packets may be lost, or a load balancer has led it to a node that hangs
 		}
 		size := len(p.idle) + len(p.lent) + p.dialers

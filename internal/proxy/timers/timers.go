@@ -56,7 +56,7 @@ const (
 	Dropped     = 2 * Silence      // without an answer, after which a link may have been dropped, and is not just slow
 	MinBackoff  = 100 * ms         // between dials that fail, as a restart takes longer; it doubles each time
 	MaxBackoff  = time.Second      // lets limits apply within 2 s of the nodes' return
-	FleetSpread = 2 * time.Second  // is added to the backoff, at most, for each 150 proxies, which bounds a node's handshakes
+	FleetSpread = 2 * time.Second  // the longest random wait before a dial, for each 150 proxies; it bounds a node's handshakes
 	Recheck     = 30 * time.Second // between dials that only show an expired certificate or a repointed load balancer
 	Resolve     = time.Second      // at least between lookups, to spare DNS, and the timeout of one
 	ResolveSoon = 200 * ms         // the same without a leader, which may have a new address

@@ -67,7 +67,6 @@ func (w *Watcher) thaw() (_ *pulse, freeze time.Duration) {
 			a.err = errNotProbed
 			a.dial = dialRecord{}
 		}
-		w.Hurry()
 	}
 	return &pulse{now, last.frozen + gap}, gap
 }

@@ -32,7 +32,7 @@ func (w *Watcher) Hurry() { w.sweepNow.send() }
 
 // HurryForCall is Hurry for a call that is kept waiting.
 func (w *Watcher) HurryForCall() {
-	if !w.isStale() { // which only a finished sweep may end
+	if !w.isStale() { // which only refresh may end
 		w.called.set()
 	}
 	w.Hurry()
@@ -103,13 +103,14 @@ func (w *Watcher) refresh() {
 	if w.watched() {
 		return
 	}
-	frozen, began := w.Frozen(), time.Now()
-	for pause := time.Millisecond; !w.sweptSince(began.Add(-timers.HurriedSweeps)); pause = min(pause*3/2, timers.LongestRetry) {
+	frozen, start := w.Frozen(), time.Now()
+	began := func() time.Time { return start.Add(w.Frozen() - frozen) }
+	for pause := time.Millisecond; !w.sweptSince(began().Add(-timers.HurriedSweeps)); pause = min(pause*3/2, timers.LongestRetry) {
 		v, patience := w.View(), timers.Refresh
 		if v.InOutage() && v.NodesUp > 0 {
 			patience = timers.BriefRefresh
 		}
-		left := min(patience, w.cfg.Timeout/4) + w.Frozen() - frozen - time.Since(began)
+		left := min(patience, w.cfg.Timeout/4) - time.Since(began())
 		if left <= 0 {
 			return
 		}

@@ -191,7 +191,7 @@ func (w *Watcher) survey() (s survey) {
 
 // noteChanges logs how a view differs from the one before, and reacts to an outage or a new leader.
 func (w *Watcher) noteChanges(old, v *View, thawed bool) {
-	if v.InOutage() && !old.InOutage() {
+	if v.InOutage() && (thawed || !old.InOutage()) {
 		w.Hurry()
 	}
 	usable := v.ForNewSessions().Led

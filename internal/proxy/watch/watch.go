@@ -23,11 +23,11 @@
 //
 // # The states of the cluster
 //
-// An outage is a time in which no node that is Up knows a leader. A new proxy is in one. The view is fresh while
-// calls ask for sweeps, and for timers.Fresh after that. The state follows from those two facts alone:
+// An outage is a time in which no node that is Up knows a leader. A new proxy is in one. The view stays fresh while
+// calls ask for a sweep once in timers.Fresh. The state follows from that and from the outage's age:
 //
 //	Led       there is no outage; batches are sent
-//	Stale     there is one, by a view that is not fresh; the next batch waits for a sweep, which makes it fresh
+//	Stale     there is one, by a view that is not fresh; the next batch waits briefly for a sweep, and then it is
 //	Electing  the view is fresh, and the outage is younger than timers.Patience; batches wait for a leader
 //	Down      the view is fresh, and the outage is older; batches get an error or on_error's answer at once
 //
