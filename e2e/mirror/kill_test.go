@@ -32,9 +32,9 @@ func TestKillDuringSwitch(t *testing.T) {
 		{"limitd", "pause-in-redis", pauseInRedis},
 		{"limitd", "copy", "\npaused\r"},
 		{"limitd", "switch-in-limitd", "\nlimitd\r"},
-		{"limitd", "switch-in-redis", "\nzadd\r"},
+		{"limitd", "switch-in-redis", "\nZADD\r"},
 		{"redis", "pause-in-redis", pauseInRedis},
-		{"redis", "switch-in-redis", "\nzadd\r"},
+		{"redis", "switch-in-redis", "\nZADD\r"},
 	} {
 		for _, victim := range []string{"command", "proxy"} {
 			t.Run(fmt.Sprintf("%s/to-%s/%s", victim, at.to, at.name), func(t *testing.T) {
