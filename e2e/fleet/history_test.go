@@ -51,6 +51,10 @@ func TestAddressGoesToAnotherCluster(t *testing.T) {
 func TestProxyFollowsRestore(t *testing.T) {
 	const timeout = 2500 * time.Millisecond // the default
 	c := framework.StartCluster(t, 3)
+	// A proxy that starts before all nodes know the cluster's ID follows a restore without waiting.
+	for _, nd := range c.Nodes {
+		c.AwaitCaughtUp(nd)
+	}
 	addr, _ := startProxy(t, c.Nodes)
 	app := framework.Dial(t, addr)
 	framework.WantReply(t, app.Client, "1", "INCR", "k")
