@@ -94,7 +94,7 @@ func (c *client) gatherRequest(q *link.Request, inGroup bool) {
 		Timeout: q.Timeout(),
 	}}
 	if q.Flags&link.StandIn != 0 {
-		c.s.repeat.cmd = nil // c.again would gather a call without asking turnsAway
+		c.s.repeat.cmd = nil // execRepeat would gather a call without asking turnsAway
 	}
 	c.batch.changed = q.Flags&link.Piped != 0
 	c.batch.loneExec = wire.IsLoneExec(q.Commands) && q.Flags&link.Piped == 0

@@ -146,9 +146,10 @@ func (c *caller) call(freeze time.Duration) {
 		request = fmt.Appendf(request, "INCR %s\r\n", counters[i].key)
 	}
 	sent, leader := time.Now(), c.w.leader()
+	answered := time.Unix(0, c.proxy.answered.Load())
 	bound := proxyTimeout + 5*time.Millisecond
 	// A node may give its error before a freeze, and the proxy pass it on afterwards.
-	mayFail := freeze > 0 && c.witness.objection(c.proxy, sent) == ""
+	mayFail := freeze > 0 && c.witness.objection(c.proxy, sent, answered) == ""
 	c.conn.Write(request)
 	if freeze > 0 {
 		time.Sleep(between(c.rng, 0, 5*time.Millisecond))
@@ -172,7 +173,7 @@ func (c *caller) call(freeze time.Duration) {
 			defer c.hangUp()
 		}
 		if !c.judge(k, reply) {
-			fault := c.witness.objection(c.proxy, sent)
+			fault := c.witness.objection(c.proxy, sent, answered)
 			mayFail = mayFail || fault == "" || (time.Since(sent) < fullWait+freeze && c.proxy.excuses.Add(-1) >= 0)
 			if !mayFail {
 				c.w.fail("P10: the proxy at %s fails %s after %s, although %s: %s", c.proxy.nic.host.addr, k.key, time.Since(sent), fault, reply)

@@ -67,8 +67,9 @@ func (wt *witness) serves(host string, more time.Duration) bool {
 	return p.reachable(host, findNode+more) && time.Since(wt.first) >= findLeader+more
 }
 
-// objection returns why a proxy may not now fail a call that was sent at a time, or "".
-func (wt *witness) objection(s *sidecar, sent time.Time) string {
+// objection returns why a proxy may not now fail a call that was sent at a time, or "". answered is s.answered at
+// that time: a later answer cannot recall a last attempt that is under way.
+func (wt *witness) objection(s *sidecar, sent, answered time.Time) string {
 	wt.mu.Lock()
 	defer wt.mu.Unlock()
 	host := s.nic.host.addr
@@ -78,7 +79,7 @@ func (wt *witness) objection(s *sidecar, sent time.Time) string {
 	if time.Since(sent) >= fullWait {
 		return ""
 	}
-	if ago := time.Since(time.Unix(0, s.answered.Load())); ago < leastWait {
+	if ago := time.Since(answered); ago < leastWait {
 		return fmt.Sprintf("it answered a call of only %s ago", ago)
 	}
 	// A frozen proxy can miss the end of an outage. One that has lost most nodes takes a survivor's word for its start.
