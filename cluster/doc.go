@@ -77,7 +77,9 @@
 //   - A candidate asks each voter once in an election timeout. We repeat a pre-vote
 //     until the voter can answer it (internal/transport/transport.go).
 //   - Only a leadership transfer starts an election before the heartbeat timeout. We
-//     imitate one, so voters do not protect the old leader's lease (internal/lease/exclusive.go).
+//     imitate one, so voters do not protect the old leader's lease (internal/lease/doc.go).
+//   - Requests and votes have no field for a lease. We use two deprecated ones, and
+//     test that Raft ignores them (internal/lease/raft_test.go).
 //   - A new leader may not have applied earlier entries. It decides only after a
 //     barrier and a first batch in the same term (internal/leadership/takeover.go).
 //   - Raft's leadership transfer rejects writes for as long as the successor hangs, or

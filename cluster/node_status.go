@@ -68,7 +68,7 @@ type Status struct {
 // Status says how the node stands.
 func (n *Node) Status() Status {
 	st := n.replica.FSM.State()
-	now, _ := n.Touch()
+	now := n.shownTime()
 	id, _ := n.peers.Leader()
 	leader := n.peers.Member(id)
 	s := Status{
@@ -210,3 +210,13 @@ func (n *Node) Nodes() []NodeInfo {
 // LogWriteTimes returns the distribution of synced writes since the start: upTo[i] of them
 // took at most 2^i µs, and all of them together took sum.
 func (n *Node) LogWriteTimes() (upTo []uint64, sum time.Duration) { return n.disk.WriteTimes() }
+
+// shownTime returns the cluster time for TIME and INFO. A follower's estimate can step back a little with
+// each entry and each leader, so the time then stands still until the estimate has caught up.
+func (n *Node) shownTime() int64 {
+	now, leased := n.Touch()
+	if !leased && n.lead.Current() == nil { // Touch may have only the time of the last entry
+		now = n.samples.Now(now)
+	}
+	return n.shown.Next(now)
+}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"limitd/internal/proxy/link"
-	"limitd/internal/proxy/pool"
 	"limitd/internal/proxy/timers"
 	"limitd/internal/proxy/watch"
 )
@@ -32,8 +31,8 @@ type unsent struct{ error }
 func (e unsent) Unwrap() error { return e.error }
 
 // borrow takes a connection for an attempt with that deadline.
-func borrow(from *pool.Pool[*watch.Conn], deadline time.Time) (*watch.Conn, error) {
-	up, err := from.Get(deadline)
+func borrow(get func(time.Time) (*watch.Conn, error), deadline time.Time) (*watch.Conn, error) {
+	up, err := get(deadline)
 	if err != nil {
 		return nil, unsent{err}
 	}
@@ -50,6 +49,7 @@ type delivery struct {
 	waits     int           // how often a command's own wait has postponed the deadline
 	waited    time.Duration // in all
 	lastTried *watch.Node   // is avoided in the next attempt
+	mayDivert bool          // this is the first attempt, and another node could take the batch
 	mayWait   bool          // a node has said that the batch needs a private connection
 
 	shownToStandIn bool // another shard has seen the batch
@@ -114,7 +114,7 @@ func (s *session) deliver() error {
 		if final || triedAll || time.Until(d.deadline) <= pause {
 			return err
 		}
-		time.Sleep(pause)
+		v.AwaitChange(pause)
 	}
 }
 
@@ -232,6 +232,7 @@ func (s *session) choose(v *watch.View, d *delivery) (watch.Peer, error) {
 
 // attempt sends one copy of the batch, and reads the reply. After errRelay, s.own is ready for relaying.
 func (s *session) attempt(d *delivery, v *watch.View, to watch.Peer, last bool) error {
+	d.mayDivert = d.lastTried == nil && len(v.Led) > 1
 	d.lastTried = to.Node
 	s.trying.Store(to.Node)
 	deadline := d.deadline
@@ -304,7 +305,7 @@ func (s *session) send(d *delivery, to watch.Peer, part *link.Part, deadline tim
 	case d.mayWait:
 		err = s.sendWaiting(d, to.Node, part, deadline)
 	default:
-		err = s.sendShared(to.Node, part, deadline)
+		err = s.sendShared(to.Node, part, deadline, d.mayDivert)
 	}
 	if err != nil {
 		return err

@@ -97,7 +97,7 @@ func (gs *groups) seal(key groupKey, g *group) {
 }
 
 // sendShared sends a batch on a connection of the shared pool, and reads s.reply.
-func (s *session) sendShared(n *watch.Node, part *link.Part, deadline time.Time) error {
+func (s *session) sendShared(n *watch.Node, part *link.Part, deadline time.Time, mayDivert bool) error {
 	busy := s.p.groups.enter()
 	defer s.p.groups.leave()
 	key := groupKey{n, s.state.loginHash, s.in.kind}
@@ -113,7 +113,11 @@ func (s *session) sendShared(n *watch.Node, part *link.Part, deadline time.Time)
 	}
 	defer g.recycle()
 
-	up, err := borrow(n.Shared, deadline)
+	get := n.Shared.Get
+	if mayDivert {
+		get = n.Shared.GetSoon
+	}
+	up, err := borrow(get, deadline)
 	s.p.groups.seal(key, g)
 	if len(g.members) > 1 {
 		s.p.stats.grouped.Add(uint64(len(g.members)))

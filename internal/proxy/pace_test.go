@@ -1,12 +1,15 @@
 package proxy
 
 import (
+	"crypto/rand"
+
 	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"limitd/internal/proxy/link"
 	"limitd/internal/testutil/testenv"
 	"limitd/resp"
 )
@@ -27,8 +30,13 @@ func TestProbesAreRareWhileRepliesCome(t *testing.T) {
 	})
 }
 
-func TestOnlyABusyProxyProbesInASlowMoment(t *testing.T) {
+func TestOnlyTheBusyProxiesOfAFleetProbeInASlowMoment(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
+		for range 600 {
+			var other link.Proxy
+			rand.Read(other.ID[:])
+			r.dial(r.nodes[1].direct).Write(link.AppendLink(nil, other.For(link.Status{}), nil))
+		}
 		c, probes := r.dial(r.addr), &r.nodes[1].probes
 		slowCall := func() {
 			r.atNextBatch(arrives, sleeping(300*ms))
@@ -135,7 +143,7 @@ func TestCallLeavesADeposedLeaderWithinOneSweep(t *testing.T) {
 			r.nodes[1].role.Store("leader")
 			time.Sleep(patience)
 		})
-		c.takes("INCR k", ":1", 400*ms, 420*ms)
+		c.takes("INCR k", ":1", 50*ms, 60*ms)
 	})
 }
 

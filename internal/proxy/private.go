@@ -58,7 +58,7 @@ func (c *private) reuse(n *watch.Node) bool {
 // first spends what is left of its own WAIT on that.
 func (s *session) sendWaiting(d *delivery, n *watch.Node, part *link.Part, deadline time.Time) error {
 	began := time.Now()
-	up, err := borrow(n.Private, deadline)
+	up, err := borrow(n.Private.Get, deadline)
 	queued := time.Since(began)
 	if queued > timers.CheckAfter && socket.CheckOpen(s.conn) == io.EOF {
 		if err == nil {
@@ -145,7 +145,7 @@ func (s *session) attach(to watch.Peer, mode link.Mode, deadline time.Time) erro
 	if s.own.node == to.Node {
 		s.own.discard()
 	}
-	up, err := borrow(to.Private, deadline)
+	up, err := borrow(to.Private.Get, deadline)
 	if err != nil {
 		return err
 	}

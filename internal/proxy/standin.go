@@ -56,7 +56,7 @@ func (s *session) askStandIn(d *delivery, last bool) bool {
 	for _, other := range s.p.standIns() {
 		other.of.BeforeBatch()
 		left := min(timers.LastAttempts, time.Until(d.deadline))
-		if left > 0 && s.sendShared(other.Node, &part, time.Now().Add(left)) == nil {
+		if left > 0 && s.sendShared(other.Node, &part, time.Now().Add(left), false) == nil {
 			d.shownToStandIn = true
 			if !last && bytes.Contains(s.reply.Replies, []byte("-WRONGPASS")) {
 				return false // a new password may not have reached that shard yet

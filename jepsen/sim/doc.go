@@ -53,6 +53,9 @@
 // It also answers for their name and calls Init (platform_discovery.go), and it disturbs and
 // judges handovers, in which a vote moves to a spare (platform_handover.go).
 //
+// With Config.Elections, one leader follows another within milliseconds, and only the exclusive lease is
+// judged (elections.go).
+//
 // A [Cluster] is the same nodes without the nemesis and the oracle, for a test that sends its own
 // commands and moves the clocks by months.
 //

@@ -62,7 +62,7 @@ func (p *process) front(async bool) *resp.Server {
 
 func (p *process) newFront(async bool) *resp.Server {
 	svc := service.New(service.Config{MaxKey: 1 << 10, MaxHold: p.m.w.maxHold, Async: async}, p.limiter, statusAdmin{p: p})
-	return resp.NewFrontEnd(resp.Config{Logger: slog.New(slog.DiscardHandler), Trace: true}, svc)
+	return resp.NewFrontEnd(resp.Config{Logger: slog.New(slog.DiscardHandler), Trace: true, AwaitElection: p.node.AwaitElection}, svc)
 }
 
 // statusAdmin has only the part of the status that a proxy's probes read.

@@ -151,6 +151,9 @@ func (p *process) trace(row trace.Row) {
 		row.Calls = slices.DeleteFunc(row.Calls, invariant.OwnsCall)
 		p.m.w.oracle.row(p, &row)
 	}
+	if !p.dead.Load() && p.m.w.onApplied != nil && row.Kind == trace.Applied {
+		p.m.w.onApplied(row.Term)
+	}
 	if !p.dead.Load() && p.m.w.regions != nil {
 		p.m.w.regions.row(p, row)
 	}

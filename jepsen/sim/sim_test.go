@@ -34,6 +34,7 @@ var (
 	keep    = flag.Bool("keep-going", false, "run all seeds, though one has failed")
 
 	replace    = flag.Bool("replace", false, "let a platform replace the nodes")
+	electing   = flag.Bool("elections", false, "run only quick failovers, and judge the exclusive lease")
 	oracleOnly = flag.Bool("oracle-only", false, "leave out the proxies and the workloads of package invariant")
 )
 
@@ -63,8 +64,8 @@ func TestSeeds(t *testing.T) {
 		runHere(t, seed)
 		return
 	}
-	if *replace && *remote != "" {
-		t.Fatal("-replace and -regional exclude each other")
+	if *replace && *remote != "" || *electing && (*replace || *remote != "") {
+		t.Fatal("-elections, -replace and -regional exclude each other")
 	}
 	n := *seeds
 	if n == 0 {
@@ -99,7 +100,7 @@ func TestSeeds(t *testing.T) {
 				sum.add(r)
 				if err != nil {
 					stop = !*keep
-					t.Errorf("FAIL seed %d:\n%v\nagain: go test%s ./jepsen/sim -run TestSeeds -seeds 1 -seed %d -minutes %v -regional=%s -oracle-only=%v -replace=%v -diary FILE", seed, err, tagged, seed, *minutes, *remote, *oracleOnly, *replace)
+					t.Errorf("FAIL seed %d:\n%v\nagain: go test%s ./jepsen/sim -run TestSeeds -seeds 1 -seed %d -minutes %v -regional=%s -oracle-only=%v -replace=%v -elections=%v -diary FILE", seed, err, tagged, seed, *minutes, *remote, *oracleOnly, *replace, *electing)
 				}
 				mu.Unlock()
 			}
@@ -112,7 +113,7 @@ func TestSeeds(t *testing.T) {
 	}
 	for _, name := range required(float64(sum.seeds) * *minutes) {
 		if sum.Counts[name] == 0 && !t.Failed() {
-			t.Errorf("the runs say too little about P10: there were no %s", name)
+			t.Errorf("the runs say too little: there were no %s", name)
 		}
 	}
 	if idle := idleCheckers(sum.Counts, float64(sum.seeds)**minutes, *remote); len(idle) > 0 && !t.Failed() {
@@ -149,6 +150,12 @@ func required(minutes float64) []string {
 	if *remote != "" {
 		return nil
 	}
+	if *electing && minutes < 4 {
+		return nil
+	}
+	if *electing {
+		return []string{countRivalReads, countQuickThirds, countVoteChanges, countQuickStarts}
+	}
 	names := []string{countResent, countLate, countForwardLost, countForwardLate, countRecalled}
 	if minutes >= 20 && !*oracleOnly && !*replace {
 		names = append(names, countRecalledLater, countProxyLost, countProxyLate, countFrozenCalls, countOutageStarts, countHidden, countRefused, countInDoubt)
@@ -163,7 +170,7 @@ func required(minutes float64) []string {
 // ends, since that panics if goroutines are left.
 func runHere(t *testing.T, seed uint64) {
 	synctest.Test(t, func(t *testing.T) {
-		r := Run(Config{Seed: seed, Length: time.Duration(*minutes * float64(time.Minute)), Dir: os.Getenv("LIMITD_SIM_DIR"), Regional: *remote, OracleOnly: *oracleOnly, Replace: *replace})
+		r := Run(Config{Seed: seed, Length: time.Duration(*minutes * float64(time.Minute)), Dir: os.Getenv("LIMITD_SIM_DIR"), Regional: *remote, OracleOnly: *oracleOnly, Replace: *replace, Elections: *electing})
 		if *diaries != "" && len(r.Violations) > 0 {
 			if err := os.WriteFile(*diaries, []byte(r.Diary), 0o600); err != nil {
 				t.Error(err)
@@ -213,7 +220,7 @@ func runChild(seed uint64) (Result, error) {
 	defer os.RemoveAll(dir)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	args := []string{"-test.run", "^TestSeeds$", "-test.timeout", "0", "-minutes", fmt.Sprint(*minutes), "-regional", *remote, fmt.Sprint("-oracle-only=", *oracleOnly), fmt.Sprint("-replace=", *replace)}
+	args := []string{"-test.run", "^TestSeeds$", "-test.timeout", "0", "-minutes", fmt.Sprint(*minutes), "-regional", *remote, fmt.Sprint("-oracle-only=", *oracleOnly), fmt.Sprint("-replace=", *replace), fmt.Sprint("-elections=", *electing)}
 	if *diaries != "" {
 		args = append(args, "-diary", *diaries)
 	}

@@ -23,6 +23,7 @@ type Config struct {
 
 	OracleOnly bool // leave out the proxies and the workloads of package invariant
 	Replace    bool // nodes discover each other, and a platform replaces them
+	Elections  bool // run only quick failovers, and judge the exclusive lease
 
 	Regional string // run the workload of package regional instead, with these faults of its own
 }
@@ -66,6 +67,8 @@ type world struct {
 	nemesis  *rand.Rand
 	clients  clients
 	diary    diary
+
+	onApplied func(term uint64) // nil unless Config.Elections is set
 
 	proxies sync.Map                    // the latest *sidecar of each host
 	proxied bool                        // nodes listen for proxies
@@ -159,6 +162,9 @@ func (w *world) build(size int) {
 func Run(cfg Config) Result {
 	if cfg.Regional != "" {
 		return runRegional(cfg)
+	}
+	if cfg.Elections {
+		return runElections(cfg)
 	}
 	w := newWorld(cfg)
 	w.lossy = true

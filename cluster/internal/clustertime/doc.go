@@ -12,7 +12,7 @@
 //
 // Cluster time therefore takes its rate from the leader's boot clock, and its value from the Raft log.
 // The leader stamps each entry with the cluster time. A node that stores an entry of the current term
-// records a clock sample: the stamp, and its own boot clock at that moment. If that node is elected,
+// records a clock sample: the stamp, and its own boot clock before the write. If that node is elected,
 // it continues from
 //
 //	stamp + (boot clock now - boot clock of the sample)
@@ -30,13 +30,15 @@
 //
 // So a bucket refills in a failover only for time that has really passed.
 //
+// Reads leave no stamp in the log. Package lease therefore gives a new leader a floor, which covers them.
+//
 // # One failover
 //
 // A bucket gains one token a second. A leads, and B's wall clock is an hour ahead.
 //
 //	real time  B's boot clock  cluster time
 //	0.000 s    70.000 s        500.000 s     A takes the last token, and stamps the entry.
-//	0.002 s    70.002 s        500.002 s     B stores the entry. Its sample is (500.000, 70.002).
+//	0.002 s    70.002 s        500.002 s     B receives the entry. Its sample is (500.000, 70.002).
 //	0.100 s    70.100 s        500.100 s     A dies. The entry has been committed.
 //	0.500 s    70.500 s        500.498 s     B leads, from 500.000 + (70.500 - 70.002).
 //	1.002 s    71.002 s        501.000 s     B can admit the next call.
@@ -45,8 +47,8 @@
 //
 // # The bound
 //
-// A failover loses the time between the stamp and the sample. That is normally one network delay and
-// one write, and longer for a node that was catching up. If B dies before C has a sample of B's clock,
+// A failover loses the time between the stamp and the sample. That is normally the time to decide a round
+// plus one network delay, and longer for a node that was catching up. If B dies before C has a sample of B's clock,
 // C continues from A's. That regains the 2 ms that B lost, and no more.
 //
 // Boot clocks are trusted, so the new leader's drift since its sample passes into cluster time. An idle

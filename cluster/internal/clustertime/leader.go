@@ -52,7 +52,9 @@ func (k *Keeper) IgnoredJumps() uint64 { return k.ignored.Load() }
 //  2. In a new cluster, the median of the voters' wall clocks.
 //  3. The latest time that the voters' samples give, because each is a lower bound.
 //  4. The lowest wall clock of the voters, because that refills the least.
-func (k *Keeper) Elect(ctx context.Context, applied, offset int64) (*Leader, error) {
+//
+// It starts no earlier than floor, which is a time that a former leader's clock has reached.
+func (k *Keeper) Elect(ctx context.Context, applied, floor, offset int64) (*Leader, error) {
 	boot := k.clock.Boot()
 	at, ok := k.samples.estimate(boot)
 	if !ok {
@@ -63,7 +65,7 @@ func (k *Keeper) Elect(ctx context.Context, applied, offset int64) (*Leader, err
 		}
 		boot = k.clock.Boot() // after the answers, so that the wait for them is not counted twice
 	}
-	at, ignored := clamp(at, applied)
+	at, ignored := clamp(max(at, floor), applied)
 	if ignored {
 		k.noteIgnored(applied)
 	}

@@ -17,7 +17,7 @@ func (v fixedVoters) Reports(context.Context) ([]Report, error) { return v, nil 
 
 func elect(t *testing.T, samples *Samples, voters fixedVoters, applied int64) *Leader {
 	t.Helper()
-	l, err := NewKeeper(samples.clock, slog.New(slog.DiscardHandler), samples, voters).Elect(t.Context(), applied, 0)
+	l, err := NewKeeper(samples.clock, slog.New(slog.DiscardHandler), samples, voters).Elect(t.Context(), applied, 0, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func TestFailoverOfThePackageComment(t *testing.T) {
 	const stamp = 500_000 * ms
 	b := &fixedClock{boot: 70_002 * ms, wall: stamp + int64(time.Hour)}
 	samples := NewSamples(b)
-	samples.Record(stamp, 1)
+	samples.Record(stamp, samples.clock.Boot(), 1)
 	b.boot = 70_500 * ms
 	l := elect(t, samples, nil, stamp)
 	b.boot = 71_002 * ms
@@ -95,16 +95,16 @@ func TestSampleGoesOnWithElapsedTime(t *testing.T) {
 	if _, ok := r.estimate(1000); ok {
 		t.Fatal("nothing arrived, and there is an estimate")
 	}
-	r.Record(500, 1)
+	r.Record(500, r.clock.Boot(), 1)
 	clock.boot, clock.wall = 1300, -77
 	if got, _ := r.estimate(clock.boot); got != 800 {
 		t.Errorf("300 ns after a sample of 500 it is %d, want 800", got)
 	}
-	r.Record(400, 1) // arrives late, says less
+	r.Record(400, r.clock.Boot(), 1) // arrives late, says less
 	if got, _ := r.estimate(clock.boot); got != 800 {
 		t.Errorf("an older entry moved the estimate to %d", got)
 	}
-	r.Record(810, 1)
+	r.Record(810, r.clock.Boot(), 1)
 	if got, _ := r.estimate(clock.boot); got != 810 {
 		t.Errorf("a newer entry gives %d, want 810", got)
 	}
@@ -115,12 +115,12 @@ func TestSampleGoesOnWithElapsedTime(t *testing.T) {
 func TestSampleOfANewerLeaderCounts(t *testing.T) {
 	clock := &fixedClock{boot: 1000, id: "a"}
 	r := NewSamples(clock)
-	r.Record(9999, 3)
-	r.Record(500, 4)
+	r.Record(9999, r.clock.Boot(), 3)
+	r.Record(500, r.clock.Boot(), 4)
 	if got, _ := r.estimate(clock.boot); got != 500 {
 		t.Errorf("after a newer leader's entry it is %d, want 500", got)
 	}
-	r.Record(400, 2) // an entry of long ago, on a node that catches up
+	r.Record(400, r.clock.Boot(), 2) // an entry of long ago, on a node that catches up
 	if got, _ := r.estimate(clock.boot); got != 500 {
 		t.Errorf("an entry of an older term moved the estimate to %d", got)
 	}

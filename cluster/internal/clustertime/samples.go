@@ -33,17 +33,17 @@ type Samples struct {
 // NewSamples returns Samples that have none yet.
 func NewSamples(c clock.Clock) *Samples { return &Samples{clock: c} }
 
-// Record takes a sample from an entry that has just arrived. The entry must be of the current term. An
+// Record takes a sample from an entry that had arrived by a boot time. The entry must be of the current term. An
 // older one may be from before a power cut, and cluster time would then omit the whole outage.
 // Term 0 is for the time at which a founder starts a cluster.
 //
 // An earlier stamp replaces a later one only if it is from a newer leader. The former leader's clock
 // may have been wrong, and its last entries may never be committed.
-func (ss *Samples) Record(at int64, term uint64) {
+func (ss *Samples) Record(at, boot int64, term uint64) {
 	if old := ss.newest.Load(); old != nil && old.at > at && old.term >= term {
 		return
 	}
-	ss.newest.Store(&sample{at, ss.clock.Boot(), term})
+	ss.newest.Store(&sample{at, boot, term})
 }
 
 func (ss *Samples) estimate(boot int64) (int64, bool) {
@@ -52,6 +52,13 @@ func (ss *Samples) estimate(boot int64) (int64, bool) {
 		return 0, false
 	}
 	return s.estimate(boot), true
+}
+
+// Now returns the cluster time by the sample, or known if that is later or there is no sample.
+func (ss *Samples) Now(known int64) int64 {
+	at, _ := ss.estimate(ss.clock.Boot())
+	now, _ := clamp(at, known)
+	return now
 }
 
 // Restore adopts a saved sample, unless its boot clock is that of another boot or time namespace.

@@ -35,6 +35,22 @@ func (m *Monitor) Leaderless() time.Duration {
 	return time.Duration(m.Awake.Elapsed() - *began)
 }
 
+// AwaitElection waits for at most d while the leader is lost, overdue or changing. Time without a leader
+// counts against d, so there is no wait in a longer outage.
+func (m *Monitor) AwaitElection(d time.Duration) {
+	o := m.outage
+	for end := time.Now().Add(d - m.Leaderless()); time.Now().Before(end); {
+		news := o.lead.News.Next()
+		if o.peers.LeaderKnown() && !o.detector.overdue.Load() {
+			return
+		}
+		select {
+		case <-news:
+		case <-time.After(time.Until(end)):
+		}
+	}
+}
+
 func (o *outage) check() {
 	// When Raft's requests stop, only a poll tells whether the leader still decides. If its disk
 	// hangs, it gives up within a heartbeat timeout.

@@ -29,6 +29,7 @@ type Detector struct {
 
 	backoff silenceBackoff
 	longest atomic.Int64 // ns: the longest silence that a leader has ended itself
+	overdue atomic.Bool  // the leader has been silent for a third of the timeout
 
 	// These belong to the goroutine of run.
 	leader   *watchedLeader
@@ -66,29 +67,36 @@ type watchedLeader struct {
 	answered atomic.Int64 // boot clock of the latest answer to a ping
 }
 
-// Run checks at regular intervals until the node stops. A leader rests until the leadership changes.
+// Run checks at regular intervals until the node stops, and at once when an overdue leader is replaced.
+// A leader rests until the leadership changes.
 func (d *Detector) Run() {
-	every := d.Cfg.SilenceTimeout / SilenceChecks
-	t := time.NewTicker(every)
+	t := time.NewTimer(0)
 	defer t.Stop()
 	for {
+		news := d.lead.News.Next() // before the check, so that no change falls in between
+		d.Check(d.Clock.Boot())
+		if !d.mayRest() {
+			t.Reset(d.untilNextCheck())
+			if !d.overdue.Load() {
+				news = nil
+			}
+		}
 		select {
 		case <-t.C:
-			d.Check(d.Clock.Boot())
-		case <-d.Life.Stopping():
-			return
-		}
-		news := d.lead.News.Next() // before mayRest, so that no change falls in between
-		if !d.mayRest() {
-			continue
-		}
-		select {
 		case <-news:
-			t.Reset(every)
 		case <-d.Life.Stopping():
 			return
 		}
 	}
+}
+
+// untilNextCheck is less than the regular interval if the timeout ends sooner.
+func (d *Detector) untilNextCheck() time.Duration {
+	every := d.Cfg.SilenceTimeout / SilenceChecks
+	if d.leader == nil || d.leader.silence.length >= d.backoff.timeout() {
+		return every
+	}
+	return min(every, d.backoff.timeout()-d.leader.silence.length)
 }
 
 // mayRest reports whether this node leads, and has nothing left to do about earlier leaders.
@@ -146,6 +154,7 @@ func (d *Detector) follow(now int64) {
 	watch := id != "" && r.State() == raft.Follower && d.Enabled(id)
 	if l := d.leader; l != nil && (!watch || l.id != id || l.term != term) {
 		d.failover.silentTerm.Store(0)
+		d.setOverdue(false)
 		d.leader, d.former, l.replaced = nil, l, now
 	}
 	if watch && d.leader == nil {
@@ -171,6 +180,7 @@ func (d *Detector) checkLeader(now int64) {
 		d.ping(l)
 	}
 	d.backoff.observe(now, silent)
+	d.setOverdue(silent >= d.backoff.timeout()/3)
 	suspected := d.failover.silentTerm.Load() == l.term
 	switch {
 	case silent >= d.backoff.timeout():
@@ -183,6 +193,12 @@ func (d *Detector) checkLeader(now int64) {
 	case suspected:
 		d.failover.silentTerm.Store(0)
 		d.suspectReturned(now, false)
+	}
+}
+
+func (d *Detector) setOverdue(overdue bool) {
+	if was := d.overdue.Swap(overdue); was && !overdue {
+		d.lead.News.Announce() // for AwaitElection
 	}
 }
 

@@ -21,7 +21,8 @@
 //
 // # Leadership transfers
 //
-// The leader first waits for a new acknowledgement from the successor, and keeps deciding meanwhile.
+// The leader first waits for a new acknowledgement from the successor, and for the end of its exclusive
+// lease, which would delay the successor. It keeps deciding meanwhile.
 // It then tells all members to hold their calls, stops deciding, lets the successor catch up, and
 // sends it Raft's TimeoutNow request. If the successor falls silent or starts no election, the
 // leader resumes (transfer.go).

@@ -11,7 +11,7 @@ import (
 
 // An order to stand for election is Raft's TimeoutNow request. It has no term, so Raft obeys
 // it however late it arrives, and deposes a healthy leader. We append the term to the sender's
-// ID, which Raft does not read. Safety does not depend on that (lease/exclusive.go).
+// ID, which Raft does not read. Safety does not depend on that (lease/doc.go).
 //
 // The suffix has a second purpose. Some releases skip the wait for the exclusive lease if the
 // ID is their leader's, and with the suffix it never is.

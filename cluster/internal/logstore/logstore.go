@@ -36,7 +36,7 @@ type Store struct {
 	Readable func(data []byte) error // rejects entries of unknown versions; may be nil
 
 	disk            *Disk
-	onEntry         func(at int64, term uint64)              // see Options
+	onEntry         func(at, boot int64, term uint64)        // see Options
 	onConfiguration func(index uint64, c raft.Configuration) // see Options
 	watermark       lockedWatermark
 	versions        logVersions
@@ -90,8 +90,9 @@ func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 // StoreLogs implements raft.LogStore. The entries are durable when it returns nil. A crash or an
 // error may leave a prefix of them in the log, and an error stops the store.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
+	arrived := s.disk.Clock.Boot()
 	for batch := range slices.Chunk(logs, MaxAppend) {
-		err := s.storeBatch(batch)
+		err := s.storeBatch(batch, arrived)
 		if err != nil {
 			return err
 		}
@@ -100,7 +101,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 }
 
 // storeBatch appends at most MaxAppend entries in one synced write.
-func (s *Store) storeBatch(logs []*raft.Log) error {
+func (s *Store) storeBatch(logs []*raft.Log, arrived int64) error {
 	if err := s.checkVersions(logs); err != nil {
 		return s.disk.fail(err)
 	}
@@ -111,14 +112,14 @@ func (s *Store) storeBatch(logs []*raft.Log) error {
 	if err != nil {
 		return s.disk.fail(fmt.Errorf("write log %s: %w", s.Path, err))
 	}
-	s.recordAppended(logs)
+	s.recordAppended(logs, arrived)
 	_, err = s.refreshEnds()
 	return err
 }
 
 // recordAppended updates the state in memory and runs the callbacks for new entries. They must be
 // durable already, because the watermark may be saved as the note at any time.
-func (s *Store) recordAppended(logs []*raft.Log) {
+func (s *Store) recordAppended(logs []*raft.Log, arrived int64) {
 	s.sizesMu.Lock()
 	for _, l := range logs {
 		s.sizes[l.Index%MaxTrailing] = uint32(len(l.Data))
@@ -140,13 +141,13 @@ func (s *Store) recordAppended(logs []*raft.Log) {
 		case raft.LogCommand:
 			s.LastCommand.Store(l.Index)
 			s.recordVersion(l)
-			s.reportEntryTime(l, currentTerm)
+			s.reportEntryTime(l, arrived, currentTerm)
 		}
 	}
 }
 
 // reportEntryTime passes the cluster time in a command to onEntry, which uses it as a clock sample.
-func (s *Store) reportEntryTime(l *raft.Log, currentTerm uint64) {
+func (s *Store) reportEntryTime(l *raft.Log, arrived int64, currentTerm uint64) {
 	if s.onEntry == nil {
 		return
 	}
@@ -155,7 +156,7 @@ func (s *Store) reportEntryTime(l *raft.Log, currentTerm uint64) {
 	}
 	at, ok := fsm.EntryTime(l.Data)
 	if ok {
-		s.onEntry(at, l.Term)
+		s.onEntry(at, arrived, l.Term)
 	}
 }
 

@@ -178,7 +178,7 @@ func TestTrailingStaysWithinItsBytes(t *testing.T) {
 	} {
 		s := &Store{}
 		for i := uint64(1); i <= tc.n; i++ {
-			s.recordAppended([]*raft.Log{{Index: i, Data: make([]byte, tc.size)}})
+			s.recordAppended([]*raft.Log{{Index: i, Data: make([]byte, tc.size)}}, 0)
 		}
 		first := min(tc.n, 1)
 		if got := s.Trailing(tc.budget, tc.floor, first, tc.n); got != tc.want {

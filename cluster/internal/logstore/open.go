@@ -23,8 +23,9 @@ type Options struct {
 	Logger *slog.Logger
 	Hook   WriteHook // may be nil
 
-	// OnEntry, if set, receives the cluster time of each stored command of the current term.
-	OnEntry func(at int64, term uint64)
+	// OnEntry, if set, receives the cluster time of each stored command of the current term, and the
+	// boot time before its write.
+	OnEntry func(at, boot int64, term uint64)
 	// OnConfiguration, if set, receives each stored configuration.
 	OnConfiguration func(index uint64, c raft.Configuration)
 }

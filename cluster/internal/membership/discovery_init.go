@@ -228,7 +228,7 @@ func (ms *Manager) consent(founder, receiver string, at int64) error {
 		return errSawCluster(ms.Cfg.ID)
 	}
 	if at != 0 { // any voter may win the first election, and goes on from its sample
-		ms.samples.Record(at, 0)
+		ms.samples.Record(at, ms.Clock.Boot(), 0)
 	}
 	ms.hasFounder.Store(true)
 	accepted, err := datadir.AcceptFounder(ms.Cfg.DataDir, founder)

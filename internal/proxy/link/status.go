@@ -81,6 +81,10 @@ type Listed struct {
 // ProbePeriod is the longest time between two probes of a proxy that runs.
 const ProbePeriod = 6 * time.Second
 
+// LongestHold is how long a node may delay its answer to a probe while it expects an election. Proxies of
+// all releases wait twice as long.
+const LongestHold = 150 * time.Millisecond
+
 // SessionID names a session within its proxy. Later sessions have higher IDs.
 type SessionID uint64
 

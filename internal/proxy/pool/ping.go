@@ -14,7 +14,7 @@ func (p *Pool[C]) isStale(c idleConn[C]) bool {
 
 // verify pings a borrowed connection. If the answer is overdue, the borrower moves on. The node may be
 // overloaded, which a handshake would make worse, so the pool does not dial until it knows.
-func (p *Pool[C]) verify(conn C, deadline time.Time) (none C, _ error) {
+func (p *Pool[C]) verify(conn C, wait time.Duration) (none C, _ error) {
 	p.Park(conn)
 	sent := time.Now()
 	answer := make(chan error, 1)
@@ -26,7 +26,7 @@ func (p *Pool[C]) verify(conn C, deadline time.Time) (none C, _ error) {
 		}
 		p.takeBack(conn, err)
 		return none, cmp.Or(err, ErrSuspended)
-	case <-time.After(min(time.Until(deadline), p.cfg.PingTimeout)):
+	case <-time.After(wait):
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.overdue[conn] = sent
@@ -46,12 +46,12 @@ func (p *Pool[C]) takeBack(conn C, err error) {
 }
 
 // NodeAnswered says that the node has answered, on another connection, a request that was sent at a time. A
-// connection that still owes the answer to an earlier ping has been dropped, and probably all stale ones have.
+// connection whose ping had timed out by then has been dropped, and probably all stale ones have.
 func (p *Pool[C]) NodeAnswered(sent time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for conn, pinged := range p.overdue {
-		if !pinged.Before(sent) || !p.endLoan(conn) {
+		if sent.Sub(pinged) < p.cfg.PingTimeout || !p.endLoan(conn) {
 			continue
 		}
 		p.close(conn)

@@ -54,8 +54,9 @@ type Config[C Conn] struct {
 	Max     int        // connections in all
 	// LongLoans says that a borrower may keep a connection for good, so nobody can count on its return.
 	LongLoans   bool
-	MaxWait     time.Duration // for a connection, however late the borrower's deadline is
-	PingTimeout time.Duration // for which a borrower waits for a ping
+	MaxWait     time.Duration        // for a connection, however late the borrower's deadline is
+	PingTimeout time.Duration        // for which a borrower waits for a ping
+	PingOverdue func() time.Duration // the same in GetSoon
 	Stats       *Stats
 }
 
@@ -158,10 +159,19 @@ func (p *Pool[C]) Unpark(conn C) bool {
 }
 
 // Get borrows a connection, which must then go to Put or Discard.
-func (p *Pool[C]) Get(deadline time.Time) (C, error) {
+func (p *Pool[C]) Get(deadline time.Time) (C, error) { return p.get(deadline, false) }
+
+// GetSoon is Get for a borrower that has another node to turn to, and so waits less long for a ping.
+func (p *Pool[C]) GetSoon(deadline time.Time) (C, error) { return p.get(deadline, true) }
+
+func (p *Pool[C]) get(deadline time.Time, soon bool) (C, error) {
 	got, w := p.lendOrQueue(deadline)
 	if got.stale {
-		return p.verify(got.conn, deadline)
+		wait := min(time.Until(deadline), p.cfg.PingTimeout)
+		if soon {
+			wait = min(wait, p.cfg.PingOverdue())
+		}
+		return p.verify(got.conn, wait)
 	}
 	if w == nil {
 		return got.conn, got.err

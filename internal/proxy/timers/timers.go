@@ -14,7 +14,7 @@ const ms = time.Millisecond
 const (
 	LastAttempts    = 400 * ms         // the end of the timeout, kept for getting an error or on_error's answer from a node
 	ShortestAttempt = 60 * ms          // leaves a node time to answer, because a missed answer costs the connection
-	FirstRetry      = 5 * ms           // the first pause between attempts; an election takes about as long
+	FirstRetry      = 2 * ms           // the first pause between attempts; an election takes little longer
 	LongestRetry    = 50 * ms          // the pause doubles up to this, which a failover adds at most
 	StayHome        = 10 * time.Second // at a follower after the leader's refusal, so that not every call is refused first
 	Detection       = 600 * ms         // of a dead or silent leader, usually; an outage is dated no earlier, so an election has its time
@@ -39,8 +39,8 @@ const (
 const (
 	QuietSweeps   = link.ProbePeriod * 5 / 6 // if nobody asks; with its jitter, as seldom as the nodes allow
 	HurriedSweeps = 100 * ms                 // at the fastest, however many sessions ask
-	Overdue       = 50 * ms                  // a busy proxy's batch asks for sweeps after this, well above a commit's time
-	PatientSweeps = 400 * ms                 // for other batches; sooner, a fleet's probes would make a slow moment last
+	Overdue       = 50 * ms                  // an answer is late after this, which is well above a commit's time
+	PatientSweeps = 400 * ms                 // the same for an idle proxy of a large fleet, whose probes would make a slow moment last
 	FailedSweeps  = 2 * time.Second          // for a failed session, so that its client can reconnect before its next call
 	Fresh         = time.Second              // after a call's sweep, further calls fail by the view, so that they do not queue
 	Refresh       = 500 * ms                 // the most that a call waits for a fresh view; enough for a lookup and a handshake

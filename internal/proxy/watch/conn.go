@@ -35,9 +35,10 @@ type Conn struct {
 	In       *link.Reader
 	Greeting link.Status // the answer to its first probe, which says whose connection it is
 
-	socket Socket
-	asked  time.Time // when the last probe was sent
-	err    error     // of that probe
+	socket    Socket
+	roundTrip time.Duration // how long TCP took to connect
+	asked     time.Time     // when the last probe was sent
+	err       error         // of that probe
 }
 
 // dial connects to whichever node is at an address, and agrees on the version of the protocol.
@@ -45,11 +46,12 @@ type Conn struct {
 func (w *Watcher) dial(ctx context.Context, a *address, takeTurns bool) (*Conn, error) {
 	connecting, cancel := context.WithTimeout(ctx, timers.Connect)
 	defer cancel()
+	began := time.Now()
 	conn, err := w.cfg.Dial(connecting, a.addr)
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{Stream: conn, socket: conn}
+	c := &Conn{Stream: conn, socket: conn, roundTrip: time.Since(began)}
 	defer context.AfterFunc(ctx, c.Close)()
 	conn.SetDeadline(time.Now().Add(timers.Handshake))
 	switch config := a.tls.Load(); {

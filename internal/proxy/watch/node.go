@@ -45,6 +45,9 @@ type Node struct {
 	link atomic.Pointer[Conn]    // for the probes
 	stop context.CancelFunc      // ends the probes and the pools
 
+	roundTrip time.Duration // of its first connection
+	probing   stamp         // the probe that is under way
+
 	// These are guarded by Watcher.mu.
 	state  nodeState
 	err    error         // explains any state but up
@@ -93,13 +96,14 @@ func (w *Watcher) adopt(a *address, conn *Conn) *Node {
 func (w *Watcher) add(a *address, conn *Conn) *Node {
 	ctx, stop := context.WithCancel(w.ctx)
 	n := &Node{
-		key: nodeKey(a, conn), id: conn.Greeting.Node, wake: newSignal(), stop: stop,
+		key: nodeKey(a, conn), id: conn.Greeting.Node, wake: newSignal(), stop: stop, roundTrip: conn.roundTrip,
 		status: conn.Greeting, err: errNotProbed, failed: time.Now(), dialed: time.Now(),
 	}
 	n.via.Store(a)
 	dial := func() (*Conn, error) { return w.dialNode(ctx, n, false) }
 	dialInTurn := func() (*Conn, error) { return w.dialNode(ctx, n, true) }
 	shared := pool.Config[*Conn]{Dial: dial, PingTimeout: timers.Silence, Dialers: 1, Max: w.cfg.MaxShared, MaxWait: timers.Borrow, Stats: &w.Pools}
+	shared.PingOverdue = func() time.Duration { return w.idlePatience() + n.roundTrip }
 	if conn.Greeting.Linked() {
 		shared.Warm = w.warm
 	}

@@ -15,6 +15,9 @@ import (
 // stamp is the time of an event, for concurrent use. The zero value is never.
 type stamp struct{ at atomic.Int64 }
 
+// never is the age of a stamp that is not set.
+const never time.Duration = math.MaxInt64
+
 var stampEpoch = time.Now()
 
 func (s *stamp) set()   { s.at.Store(int64(time.Since(stampEpoch))) }
@@ -24,7 +27,7 @@ func (s *stamp) age() time.Duration {
 	if at := s.at.Load(); at != 0 {
 		return time.Since(stampEpoch) - time.Duration(at)
 	}
-	return math.MaxInt64
+	return never
 }
 
 // Hurry asks for one sweep.
@@ -135,6 +138,14 @@ func (w *Watcher) sweptSince(t time.Time) bool {
 	return w.resolved.After(t.Add(-timers.ResolveSoon))
 }
 
+// idlePatience returns how long the first call after a pause waits before it takes a node for late. That grows
+// with the fleet, because the probes of many proxies that seldom call would cost more than all their calls.
+func (w *Watcher) idlePatience() time.Duration {
+	w.lock()
+	defer w.mu.Unlock()
+	return min(timers.Overdue+w.spread(2*timers.Overdue, 1), timers.PatientSweeps)
+}
+
 // Alarm asks for sweeps while a session waits.
 type Alarm struct {
 	w     *Watcher
@@ -146,13 +157,13 @@ type Alarm struct {
 // NewAlarm returns one that is stopped.
 func (w *Watcher) NewAlarm() *Alarm { return &Alarm{w: w} }
 
-// StartForBatch starts the alarm of a new batch. After a pause it is patient, because the connection is pinged first.
+// StartForBatch starts the alarm of a new batch.
 func (a *Alarm) StartForBatch() {
-	if a.w.batch.age() < timers.PingAfter {
-		a.Start(timers.Overdue, timers.HurriedSweeps)
-	} else {
-		a.Start(timers.PatientSweeps, timers.PatientSweeps)
+	late := timers.Overdue
+	if a.w.batch.age() >= timers.PingAfter {
+		late = a.w.idlePatience()
 	}
+	a.Start(late, max(late, timers.HurriedSweeps))
 	a.w.batch.set()
 }
 

@@ -18,7 +18,9 @@ func (w *Watcher) watch(ctx context.Context, n *Node) {
 	defer func() { n.link.Load().Close() }()
 	for ctx.Err() == nil {
 		conn, sent := n.link.Load(), time.Now()
+		n.probing.set()
 		status, killed, err := conn.probe(w.self, w.sessions.Roster(n))
+		n.probing.clear()
 		if replaced := err != nil && conn != n.link.Load(); !replaced && ctx.Err() == nil {
 			w.note(n, sent, time.Since(conn.asked), status, err)
 			w.sessions.Disconnect(n, killed)
@@ -99,9 +101,23 @@ func (w *Watcher) stateAfter(n *Node, sent time.Time, status link.Status, err er
 
 // isDeposed compares terms, which it can only within one history.
 func (w *Watcher) isDeposed(status link.Status, asked time.Time) bool {
-	leader := w.View().Leader
-	if leader == nil || status.Role != link.Leader || !w.history.serves(status.History) {
-		return false
+	return w.history.serves(status.History) && w.View().replaces(&status) && !asked.Before(w.replacedAt)
+}
+
+// leaveReplaced takes the batches from a leader that has a successor, as soon as its probe is overdue. After
+// a transfer it answers in time, and keeps its connections. It needs w.mu.
+func (w *Watcher) leaveReplaced(n *Node) {
+	w.replacedAt = time.Now()
+	wait := timers.Overdue + n.roundTrip
+	if asked := n.probing.age(); asked != never {
+		wait -= asked
 	}
-	return status.Term < leader.Status.Term && !asked.Before(w.leaderSince)
+	n.wake.send()
+	time.AfterFunc(wait, func() {
+		w.lock()
+		defer w.mu.Unlock()
+		if w.View().replaces(&n.status) {
+			n.Shared.Suspend()
+		}
+	})
 }

@@ -84,6 +84,7 @@ func (w *Watcher) collect(old *View, histories int) *View {
 			v.add(n)
 		}
 	}
+	v.findLeader()
 	for _, a := range w.addresses {
 		if a.last != nil && v.History.Known() && a.last.status.History == v.History {
 			a.ledToServed = true
@@ -200,11 +201,10 @@ func (w *Watcher) noteChanges(old, v *View, thawed bool) {
 	}
 	if v.Leader != nil && (old.Leader == nil || old.Leader.Node != v.Leader.Node) {
 		w.cfg.Log.Info("found the leader", "node", v.Leader.addr(), "id", v.Leader.id, "term", v.Leader.Status.Term)
-		w.leaderSince = time.Now()
-		for _, p := range v.Led {
-			if p.Node != v.Leader.Node && p.Status.Role == link.Leader {
-				p.wake.send() // to learn whether the former leader knows of the new one
-			}
+	}
+	for _, n := range v.replaced {
+		if !slices.Contains(old.replaced, n) {
+			w.leaveReplaced(n)
 		}
 	}
 	cannotResend := len(usable) > 0 && !slices.ContainsFunc(usable, func(p Peer) bool { return p.Status.Numbered })

@@ -28,9 +28,10 @@ type View struct {
 
 	current   context.Context // ends when there is a newer view
 	outdate   context.CancelFunc
-	survivors []Peer // of the nodes that know no leader, those that can answer best
-	older     []Peer // nodes of a release without RL.BATCH
-	term      uint64 // the highest that a node of the history has reported
+	survivors []Peer  // of the nodes that know no leader, those that can answer best
+	replaced  []*Node // by their last answer they lead, but another node knows a later leader
+	older     []Peer  // nodes of a release without RL.BATCH
+	term      uint64  // the highest that a node of the history has reported
 	outage    outage
 	err       error // why some node is down
 }
@@ -91,10 +92,24 @@ func (v *View) add(n *Node) {
 		}
 	default:
 		v.Led = append(v.Led, p)
-		if st.Role == link.Leader && (v.Leader == nil || st.Term > v.Leader.Status.Term) {
+	}
+}
+
+// replaces reports whether a status claims to lead, although some node knows the leader of a later term.
+func (v *View) replaces(st *link.Status) bool {
+	return st.Role == link.Leader && slices.ContainsFunc(v.Led, func(p Peer) bool { return p.Status.Term > st.Term })
+}
+
+// findLeader completes a view that has all its nodes.
+func (v *View) findLeader() {
+	for _, p := range v.Led {
+		if v.replaces(p.Status) {
+			v.replaced = append(v.replaced, p.Node)
+		} else if p.Status.Role == link.Leader {
 			v.Leader = &p
 		}
 	}
+	v.Led = slices.DeleteFunc(v.Led, func(p Peer) bool { return slices.Contains(v.replaced, p.Node) })
 }
 
 // knowledge ranks the nodes without a leader. To answer by on_error, a node needs the policies.

@@ -4,6 +4,7 @@
 // A cluster may have thousands of proxies, so what one costs the nodes must follow its calls. All watching
 // therefore happens in sweeps. A sweep probes each node, resolves the names, and dials the addresses that are
 // due. Sweeps are rare while replies come or nobody calls. Whoever is kept waiting asks for the next one early.
+// A node that expects an election answers a probe only after it, so the news need not wait for the next sweep.
 // Package timers has all durations.
 //
 // # The states of a node
@@ -19,6 +20,8 @@
 //
 // To give a node up is to close its borrowed connections, so that their batches go elsewhere. That happens at
 // once in Deposed and Silent. In Broken and Refused it takes timers.Silence, because a stopping node still answers.
+// A leader gets no batches once any node knows a later one. If its probe is overdue then, it loses its shared
+// connections at once. The private ones, such as those of subscribers and backups, wait for the probe's result.
 // A node of no use is forgotten once no listed address leads to it, and all are after a long freeze.
 //
 // # The states of the cluster
@@ -128,7 +131,7 @@ type Watcher struct {
 	nodes        map[string]*Node // by key
 	history      chooser
 	recheckAt    time.Time
-	leaderSince  time.Time          // when the current view's leader was first seen to lead
+	replacedAt   time.Time          // when a leader was last found to have a successor
 	resolved     time.Time          // the last lookup
 	announceNode context.CancelFunc // ends View.NodeUp
 	lookupErr    error

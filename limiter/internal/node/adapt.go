@@ -11,6 +11,7 @@ type Node struct {
 	Proposer
 	Router
 	failoverRouter
+	leaseKeeper
 	outageRouter
 	plannedRouter
 	remoteRouter
@@ -30,6 +31,7 @@ func Adapt(p Proposer, r Router) *Node {
 		Proposer:       p,
 		Router:         r,
 		failoverRouter: optional[failoverRouter](r, plain),
+		leaseKeeper:    optional[leaseKeeper](r, plain),
 		outageRouter:   optional[outageRouter](r, plain),
 		plannedRouter:  optional[plannedRouter](r, plain),
 		remoteRouter:   optional[remoteRouter](r, plain),
@@ -57,6 +59,7 @@ func (n *Node) EntryVersion() uint8 { return max(1, n.versions.EntryVersion()) }
 type plainRouter struct{ Router }
 
 func (plainRouter) ConfirmLeader(time.Duration) bool   { return true }
+func (plainRouter) KeepLease()                         {}
 func (plainRouter) FailingOver() bool                  { return false }
 func (plainRouter) Leaderless() time.Duration          { return 0 }
 func (plainRouter) HandingOver() bool                  { return false }

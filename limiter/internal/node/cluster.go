@@ -18,6 +18,7 @@ type Cluster interface {
 	Router
 	continuer
 	failoverRouter
+	leaseKeeper
 	outageRouter
 	plannedRouter
 	remoteRouter
@@ -69,6 +70,12 @@ type failoverRouter interface {
 	ForwardExcept(except string, payload []byte, timeout time.Duration) (reply []byte, leader string, o fsm.Outcome)
 	// FailingOver reports whether a new leader is expected at any moment.
 	FailingOver() bool
+}
+
+// leaseKeeper is implemented by a [Router] whose exclusive lease lapses while no call needs it.
+type leaseKeeper interface {
+	// KeepLease prevents that for the rest of this leader's term.
+	KeepLease()
 }
 
 // outageRouter is implemented by a [Router] that can be without a leader for long.

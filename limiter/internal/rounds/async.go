@@ -125,6 +125,7 @@ func (l *Loop) answerEarly(rd *round, t *Task) bool {
 	}
 	a := &l.async
 	a.seen = true
+	l.node.KeepLease() // or else sparse calls would always wait for their commit
 	switch {
 	case overAmount:
 		a.amount.Add(calls)

@@ -1,0 +1,71 @@
+package proxy
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"limitd/resp"
+)
+
+func TestIdleProxyLeavesAHungNodeWhenItsPingIsOverdue(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.idle()
+		r.nodes[0].silent.Store(true)
+		c.takes("INCR k", ":1", 50*ms, 55*ms)
+	})
+}
+
+func TestLatePingsCauseNoHandshake(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.idle()
+		r.each(func(n *rigNode) { n.delay.Store(int64(200 * ms)) })
+		wantBetween(t, "dials", growth(&r.nodes[0].dials, func() {
+			c.takes("INCR k", ":1", 400*ms, 455*ms)
+			r.idle()
+		}), 0, 0)
+	})
+}
+
+// The proxy has no connection to the successor, and the old leader is only slow.
+func TestCallLeavesALeaderOnAFollowersWordAndSubscribersStay(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c, subscriber := r.dial(r.addr), r.dial(r.addr)
+		subscriber.do("SUBSCRIBE news", "* subscribe")
+		r.idle()
+		c.do("INCR k", ":1")
+		r.nodes[0].delay.Store(int64(250 * ms))
+		r.each(func(n *rigNode) {
+			n.term.Store(2)
+			n.role.Store("follower")
+		})
+		c.takes("INCR k", ":2", 100*ms, 105*ms)
+		r.idle()
+		subscriber.do("PING", "* pong")
+	})
+}
+
+func TestHeldProbeBringsTheNewsOfAnElection(t *testing.T) {
+	var election atomic.Pointer[time.Time]
+	holding := func(_ *Config, node *resp.Config) {
+		node.AwaitElection = func(d time.Duration) {
+			if at := election.Load(); at != nil {
+				time.Sleep(min(d, time.Until(*at)))
+			}
+		}
+	}
+	for _, after := range []time.Duration{110 * ms, 170 * ms, 210 * ms, 310 * ms} {
+		election.Store(nil)
+		simulate(t, holding, func(t *testing.T, r *rig) {
+			c := r.dial(r.addr)
+			r.idle()
+			c.do("INCR k", ":1")
+			r.nodes[0].silent.Store(true)
+			election.Store(new(time.Now().Add(after)))
+			time.AfterFunc(after-ms, func() { r.nodes[1].term.Store(2) })
+			c.takes("INCR k", ":2", after, after+5*ms)
+		})
+	}
+}
