@@ -122,6 +122,12 @@ FAILOVERFLAGS ?= -publish
 bench-failover:
 	LIMITD_TEST_REQUIRE_ALL=1 $(GO) test -vet=off -v -count=1 -timeout 90m -tags failover -run SideBySide ./bench/failover $(FAILOVERFLAGS)
 
+# The pauses of this tree and of PREVIOUS, into bench/failover/PAUSES.md.
+.PHONY: bench-pauses
+bench-pauses: previous
+	LIMITD_TEST_REQUIRE_ALL=1 $(GO) test -vet=off -v -count=1 -timeout 50m -tags failover -skip SideBySide ./bench/failover \
+		-previous "$(CURDIR)/$(PREVIOUSBIN)" -rounds 20 $(FAILOVERFLAGS)
+
 # Only the rows that compare this tree with PREVIOUS.
 PREVIOUSROWS ?= previous
 bench-previous: previous

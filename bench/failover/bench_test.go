@@ -24,7 +24,7 @@ var (
 	rounds    = flag.Int("rounds", 5, "the number of runs for each fault, from 1 to 25")
 	detection = flag.Duration("detection", 0, "the silence after which Valkey suspects a server, up to 3s; 0 takes each store's own")
 	logs      = flag.Bool("logs", false, "print the servers' logs")
-	publish   = flag.Bool("publish", false, "write the results to README.md and answers.svg")
+	publish   = flag.Bool("publish", false, "write the results to their page")
 )
 
 func TestMain(m *testing.M) { framework.Main(m) }
@@ -48,7 +48,7 @@ func TestSideBySide(t *testing.T) {
 		testenv.Program(t, program)
 	}
 	origin := fmt.Sprintf("\nCommit %s, Valkey %s, %d cores, %d runs of each.\n",
-		strings.TrimSpace(framework.MustRun(t, ".", "git", "describe", "--always", "--dirty")),
+		commit(t),
 		strings.TrimPrefix(strings.Fields(framework.MustRun(t, ".", "valkey-server", "--version"))[2], "v="),
 		runtime.NumCPU(), *rounds)
 
@@ -69,11 +69,20 @@ func TestSideBySide(t *testing.T) {
 	results := all.tables() + origin
 	fmt.Print(results)
 	if *publish && !t.Failed() {
-		const marker = "<!-- make bench-failover writes the rest of this page. -->\n"
-		method, _, _ := strings.Cut(framework.ReadText(t, "README.md"), marker)
-		must(t, os.WriteFile("README.md", []byte(method+marker+results), 0o644))
+		publishResults(t, "README.md", "bench-failover", results)
 		must(t, os.WriteFile("answers.svg", []byte(all.chart()), 0o644))
 	}
+}
+
+// publishResults replaces the end of a page, which a target of the Makefile writes.
+func publishResults(t *testing.T, page, target, results string) {
+	marker := "<!-- make " + target + " writes the rest of this page. -->\n"
+	method, _, _ := strings.Cut(framework.ReadText(t, page), marker)
+	must(t, os.WriteFile(page, []byte(method+marker+results), 0o644))
+}
+
+func commit(t *testing.T) string {
+	return strings.TrimSpace(framework.MustRun(t, ".", "git", "describe", "--always", "--dirty"))
 }
 
 // measure starts a store, and takes it through a fault.

@@ -93,7 +93,7 @@ func (c *canvas) panel(x, y int, calls run) {
 			top -= height
 		}
 	}
-	caption := fmt.Sprintf("%.2f s", calls.pause())
+	caption := fmt.Sprintf("%.3f s", calls.pause())
 	for o := range outcomes {
 		if paths[o] != "" {
 			fmt.Fprintf(c, "<path d='%s' stroke='%s' stroke-width='%d' shape-rendering='crispEdges'/>\n", paths[o], legend[o].colour, barWidth)

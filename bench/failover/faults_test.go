@@ -43,9 +43,14 @@ func hang(s *store, primary *server, replicas []*server) {
 
 // partition cuts the primary off from all other servers. The application still reaches every server.
 func partition(s *store, primary *server, replicas []*server) {
-	s.lan.Hub.Shell(`nft "add table bridge cut; add chain bridge cut c { type filter hook forward priority 0; ip saddr $1 drop; ip daddr $1 drop; }"`, primary.host.IP)
+	heal := s.cutOff(primary)
 	outlast(s, replicas)
-	s.lan.Hub.Shell("nft delete table bridge cut")
+	heal()
+}
+
+func (s *store) cutOff(n *server) (heal func()) {
+	s.lan.Hub.Shell(`nft "add table bridge cut; add chain bridge cut c { type filter hook forward priority 0; ip saddr $1 drop; ip daddr $1 drop; }"`, n.host.IP)
+	return func() { s.lan.Hub.Shell("nft delete table bridge cut") }
 }
 
 // restartAll restarts the replicas and then the primary, and waits after each step until the store is healthy.

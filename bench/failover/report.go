@@ -44,7 +44,7 @@ func (r *report) tables() string {
 			if len(runs) == 0 {
 				continue // all have failed
 			}
-			fmt.Fprintf(&b, "| %s | %s |", store, spread("%.2f", runs, run.pause))
+			fmt.Fprintf(&b, "| %s | %s |", store, spread("%.3f", runs, run.pause))
 			for _, o := range []outcome{failed, forgotten, doubled} {
 				fmt.Fprintf(&b, " %s |", spread("%d", runs, func(r run) int { return r.count(o) }))
 			}

@@ -28,7 +28,7 @@ func TestReport(t *testing.T) {
 	r.add("Kill", "A", run{{0, 500, "DOWN", 1}, {0, 500, "", 0}, {0, 500, "", 0}, {0, 500, "", 3}})
 	r.add("Kill", "A", run{{0, 9000, "", 0}, {0, 1, "", 2}})
 	r.add("Kill", "A", run{{0, 100, "", 1}, {0, 1, "", 2}})
-	const row = "| A | 0.50 (0.10 to 9.00) | 0 (0 to 1) | 1 (0 to 2) | 1 |"
+	const row = "| A | 0.500 (0.100 to 9.000) | 0 (0 to 1) | 1 (0 to 2) | 1 |"
 	if got := r.tables(); !strings.Contains(got, row) {
 		t.Errorf("want %s in:\n%s", row, got)
 	}
@@ -36,7 +36,7 @@ func TestReport(t *testing.T) {
 	if err := xml.Unmarshal([]byte(chart), new(struct{})); err != nil {
 		t.Error(err)
 	}
-	for _, want := range []string{">0.50 s, 1 charged twice, 2 forgotten, 1 failed<", "v-3.0' stroke='" + legend[forgotten].colour} {
+	for _, want := range []string{">0.500 s, 1 charged twice, 2 forgotten, 1 failed<", "v-3.0' stroke='" + legend[forgotten].colour} {
 		if !strings.Contains(chart, want) {
 			t.Errorf("want %s in:\n%s", want, chart)
 		}

@@ -43,8 +43,9 @@ type store struct {
 	t         *testing.T
 	lan       *netns.LAN
 	detection time.Duration
-	copies    []*server // the three that have the counts
-	entries   []string  // the hosts that the client is given
+	delay     time.Duration // of each packet that a server sends
+	copies    []*server     // the three that have the counts
+	entries   []string      // the hosts that the client is given
 
 	isPrimary func(*server) bool
 	healthy   func() bool             // all copies are up to date, and a failover is possible
@@ -52,7 +53,12 @@ type store struct {
 }
 
 func (s *store) add(name, port, password string, start func(*netns.Host) *framework.Process) *server {
-	host := s.lan.Add(name + ".test")
+	var host *netns.Host
+	if s.delay > 0 {
+		host = s.lan.AddDistant(name+".test", s.delay)
+	} else {
+		host = s.lan.Add(name + ".test")
+	}
 	client := redis.NewClient(&redis.Options{Addr: host.Name + ":" + port, Password: password, Dialer: s.lan.Dial, DialerRetries: 1, Protocol: 2})
 	s.t.Cleanup(func() { client.Close() })
 	n := &server{start(host), host, framework.Client{T: s.t, Client: client}, func() *framework.Process { return start(host) }}
@@ -100,21 +106,27 @@ func countReplies(servers []*server, text string, command ...any) (count int) {
 
 // startLimitd starts three nodes and a proxy, with their default timing and durability.
 func (s *store) startLimitd() {
+	s.startNodes(framework.Binary, "serve", "--peer-insecure")
+	s.lan.Hub.Start(nil, framework.Binary, "proxy", "--addr", nodeAddrs, "--listen", "127.0.0.1:6380")
+	s.entries = []string{"127.0.0.1"}
+}
+
+const nodeAddrs = "a.test:6380,b.test:6380,c.test:6380"
+
+// startNodes starts three nodes of limitd with a command.
+func (s *store) startNodes(serve ...string) {
 	for _, id := range []string{"a", "b", "c"} {
 		s.copies = append(s.copies, s.add(id, "6380", "pw", func(h *netns.Host) *framework.Process {
-			return h.Serve(fmt.Sprintf("--node %s --advertise %s --peer-insecure --peers a=a.test,b=b.test,c=c.test", id, h.Name))
+			return h.Start(netns.PasswordEnv, slices.Concat(serve, []string{"--node", id, "--advertise", h.Name, "--peers", "a=a.test,b=b.test,c=c.test"})...)
 		}))
 	}
-	const addrs = "a.test:6380,b.test:6380,c.test:6380"
 	s.isPrimary = func(n *server) bool { return n.client.InfoFields()["raft_leader_id"]+".test" == n.host.Name }
 	s.healthy = func() bool {
-		_, err := s.lan.Hub.CLI("cluster wait --addr " + addrs)
+		_, err := s.lan.Hub.CLI("cluster wait --addr " + nodeAddrs)
 		return err == nil
 	}
 	s.handOver = func(*server) {} // SIGTERM does that
 	s.roles()
-	s.lan.Hub.Start(nil, framework.Binary, "proxy", "--addr", addrs, "--listen", "127.0.0.1:6380")
-	s.entries = []string{"127.0.0.1"}
 }
 
 // durable are the settings of the servers that hold the counts.

@@ -35,7 +35,7 @@ func (t *taps) plug() error {
 	var lines strings.Builder
 	for i, end := range t.ends {
 		name := fmt.Sprintf("tap%d", i)
-		f, err := openTap(name)
+		f, err := OpenTap(name)
 		if err != nil {
 			return err
 		}
@@ -50,7 +50,8 @@ func (t *taps) plug() error {
 	return batch(&lines)()
 }
 
-func openTap(name string) (*os.File, error) {
+// OpenTap makes a TAP device in the thread's network namespace. It lasts until the file is closed.
+func OpenTap(name string) (*os.File, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open /dev/net/tun: %w", err)

@@ -70,7 +70,7 @@ func (l *LAN) newHost(name string) *Host {
 	l.T.Helper()
 	l.hosts++
 	h := &Host{T: l.T, Name: name, IP: fmt.Sprintf("10.77.0.%d", l.hosts), Dir: l.T.TempDir()}
-	holder := framework.LaunchProgram(l.T, "unshare", nil, h.Dir, "host "+name, "-n", "-m", "-u", "--propagation", "private", "sh", "-c", "echo unshared; exec sleep 1200")
+	holder := framework.LaunchProgram(l.T, "unshare", nil, h.Dir, "host "+name, "-n", "-m", "-u", "--propagation", "private", "sh", "-c", "echo unshared; exec sleep 3600")
 	holder.AwaitLog("unshared\n")
 	h.PID = strconv.Itoa(holder.PID())
 	label, _, _ := strings.Cut(name, ".")
@@ -82,9 +82,16 @@ func (l *LAN) newHost(name string) *Host {
 func (l *LAN) Add(name string) *Host {
 	l.T.Helper()
 	h := l.newHost(name)
-	l.Hub.Shell("ip link add v$1 type veth peer name eth0 netns $1; ip link set v$1 master br0 up", h.PID)
+	l.Hub.Shell("ip link add v$1 type veth peer name eth0 netns $1", h.PID)
+	return l.connect(h)
+}
+
+// connect brings up both ends of a host's link.
+func (l *LAN) connect(h *Host) *Host {
+	l.T.Helper()
+	l.Hub.Shell("ip link set v$1 master br0 up", h.PID)
 	h.Shell("ip addr add $1/24 dev eth0; ip link set eth0 up", h.IP)
-	l.Names.Store(name, h.IP)
+	l.Names.Store(h.Name, h.IP)
 	return h
 }
 
