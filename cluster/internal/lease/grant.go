@@ -8,11 +8,13 @@ import (
 )
 
 const (
-	// Exclusive is the longest grant. It is part of the peer protocol. It bridges the requests of an idle
-	// leader, which are up to 50 ms apart.
+	// Exclusive is the longest grant that a leader asks for. It is part of the peer protocol. It bridges the
+	// requests of an idle leader, which are up to 50 ms apart.
 	Exclusive = 75 * time.Millisecond
-	// ExclusiveWait is the longest that a new leader waits.
+	// ExclusiveWait is how long a new leader waits for such a grant.
 	ExclusiveWait = Exclusive + Exclusive/100
+	// restartWait is the longest grant and a margin for its lost floor. No vote has more.
+	restartWait = 2 * Exclusive
 )
 
 // grant is described in the package comment.
@@ -54,7 +56,7 @@ func decodeGrant(b []byte) grant {
 		return unknownGrant
 	}
 	return grant{
-		length: min(time.Duration(binary.LittleEndian.Uint32(b[1:])), Exclusive),
+		length: min(time.Duration(binary.LittleEndian.Uint32(b[1:])), restartWait),
 		floor:  floor{term: binary.LittleEndian.Uint64(b[5:]), at: int64(binary.LittleEndian.Uint64(b[13:]))},
 	}
 }
@@ -78,5 +80,5 @@ func (gs *grants) record(g grant, boot int64) {
 func (gs *grants) left(boot int64) grant {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	return grant{length: min(max(time.Duration(gs.end-boot), 0), ExclusiveWait), floor: gs.floor}
+	return grant{length: min(max(time.Duration(gs.end-boot), 0), restartWait), floor: gs.floor}
 }

@@ -12,7 +12,7 @@ func TestGrantFormat(t *testing.T) {
 	if got := hex.EncodeToString(g.encode()); got != want || decodeGrant(g.encode()) != g {
 		t.Errorf("encoded as %s, want %s; decoded as %v", got, want, decodeGrant(g.encode()))
 	}
-	if got := decodeGrant(grant{length: time.Second}.encode()); got.length != Exclusive {
+	if got := decodeGrant(grant{length: time.Second}.encode()); got.length != restartWait {
 		t.Errorf("an overlong grant lasts for %v", got.length)
 	}
 }
