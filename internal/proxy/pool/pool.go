@@ -245,6 +245,9 @@ func (p *Pool[C]) Discard(conn C) {
 		p.close(conn)
 		p.grow()
 	}
+	if p.dialErr != nil && !p.expectsReturn() { // as when the node stops; they would wait for the next dial
+		p.failWaiters(p.dialErr)
+	}
 }
 
 // dial opens one connection. It then pauses for as long as that took, so that the pool grows more

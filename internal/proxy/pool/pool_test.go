@@ -252,3 +252,18 @@ func TestParkedConnectionOutlastsASuspension(t *testing.T) {
 		r.want(0, 1, 2)
 	})
 }
+
+func TestWaiterLeavesWithTheLastConnectionOfAStoppingNode(t *testing.T) {
+	withPool(t, func(r *rig) {
+		first, last := r.get(0, nil), r.get(0, nil)
+		r.refuse.Store(true)
+		r.Discard(first)
+		const closedAfter = handshake + time.Millisecond
+		time.AfterFunc(closedAfter, func() { r.Discard(last) })
+		began := time.Now()
+		r.get(time.Minute, errRefused)
+		if waited := time.Since(began); waited != closedAfter {
+			t.Errorf("it has waited for %v, want %v", waited, closedAfter)
+		}
+	})
+}
