@@ -80,7 +80,7 @@ func (r *rig) startProxy(timeout time.Duration) *redis.Client {
 // charge makes a call, and returns for how many milliseconds it has waited since it was due.
 func (r *rig) charge(client *redis.Client, due time.Time) float64 {
 	if count, err := client.Incr(r.t.Context(), fmt.Sprint(r.keys.Add(1))).Result(); count != 1 {
-		r.t.Errorf("%s: a call got %d, %v", r.name, count, err)
+		r.t.Errorf("%s: the call of %s got %d, %v", r.name, due.Format("15:04:05.000"), count, err)
 	}
 	return time.Since(due).Seconds() * 1000
 }
