@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/testutil/timing"
+
 	"github.com/redis/go-redis/v9"
 )
 
@@ -127,7 +129,8 @@ func (s *subject) measure(fault string) {
 		}
 	}
 	p.busy = append(p.busy, longest)
-	s.t.Logf("%s, %s at %s: %.1f ms", s.name, fault, time.UnixMilli(int64(began)).Format("15:04:05.000"), longest)
+	span := timing.Since(time.UnixMilli(int64(began)))
+	s.t.Logf("%s, %s at %s: %.1f ms, beside a stall of %v", s.name, fault, span.Began.Format("15:04:05.000"), longest, timing.Machine().Longest(span))
 
 	s.await("a new leader", func() bool { return slices.ContainsFunc(followers, s.isPrimary) })
 	s.audit(s.busy, before, s.async && fault != "Transfer")

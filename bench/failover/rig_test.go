@@ -18,6 +18,7 @@ import (
 	"limitd/e2e/framework"
 	"limitd/e2e/framework/netns"
 	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/timing"
 )
 
 // setup is one way to run limitd.
@@ -81,6 +82,8 @@ func (r *rig) startProxy(timeout time.Duration) *redis.Client {
 func (r *rig) charge(client *redis.Client, due time.Time) float64 {
 	if count, err := client.Incr(r.t.Context(), fmt.Sprint(r.keys.Add(1))).Result(); count != 1 {
 		r.t.Errorf("%s: the call of %s got %d, %v", r.name, due.Format("15:04:05.000"), count, err)
+		span := timing.Since(due)
+		r.t.Cleanup(func() { r.t.Logf("the machine stalled for %v during that call", timing.Machine().Longest(span)) })
 	}
 	return time.Since(due).Seconds() * 1000
 }
