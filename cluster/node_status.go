@@ -218,5 +218,5 @@ func (n *Node) shownTime() int64 {
 	if !leased && n.lead.Current() == nil { // Touch may have only the time of the last entry
 		now = n.samples.Now(now)
 	}
-	return n.shown.Next(now)
+	return n.shown.Next(now, leased)
 }

@@ -69,3 +69,25 @@ func TestHeldProbeBringsTheNewsOfAnElection(t *testing.T) {
 		})
 	}
 }
+
+func TestDistantNodesAreNotLate(t *testing.T) {
+	var holds atomic.Bool
+	holding := func(_ *Config, node *resp.Config) {
+		node.AwaitElection = func(d time.Duration) {
+			if holds.Load() {
+				time.Sleep(d)
+			}
+		}
+	}
+	simulate(t, holding, func(t *testing.T, r *rig) {
+		r.each(func(n *rigNode) { n.delay.Store(int64(180 * ms)) })
+		r.restartProxy(r.nodes[0].addr, r.nodes[1].addr)
+		r.idle()
+		c := r.dial(r.addr)
+		c.takes("INCR k", ":1", 360*ms, 365*ms)
+		c.do("SUBSCRIBE news", "* subscribe")
+		holds.Store(true)
+		r.idle()
+		c.do("PING", "* pong")
+	})
+}

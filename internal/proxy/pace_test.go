@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"crypto/rand"
-
 	"log/slog"
 	"strings"
 	"testing"

@@ -65,10 +65,12 @@ func (k *Keeper) Elect(ctx context.Context, applied, floor, offset int64) (*Lead
 		}
 		boot = k.clock.Boot() // after the answers, so that the wait for them is not counted twice
 	}
-	at, ignored := clamp(max(at, floor), applied)
+	at, ignored := clamp(at, applied)
 	if ignored {
 		k.noteIgnored(applied)
 	}
+	floor, _ = clamp(floor, applied)
+	at = max(at, floor)
 	l := &Leader{keeper: k}
 	l.base.Store(&sample{at: at, boot: boot})
 	return l, nil

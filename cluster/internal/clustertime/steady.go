@@ -8,11 +8,12 @@ type Steady struct {
 	last int64
 }
 
-// Next returns the latest estimate so far. A step back of over [TickEvery] passes, because it corrects a faulty boot clock.
-func (s *Steady) Next(estimate int64) int64 {
+// Next returns the latest estimate so far. recent says that the leader has just confirmed this one.
+func (s *Steady) Next(estimate int64, recent bool) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if estimate > s.last || s.last-estimate > int64(TickEvery) {
+	clockHadJumped := recent && s.last-estimate > int64(TickEvery)
+	if estimate > s.last || clockHadJumped {
 		s.last = estimate
 	}
 	return s.last

@@ -80,5 +80,5 @@ func (gs *grants) record(g grant, boot int64) {
 func (gs *grants) left(boot int64) grant {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	return grant{length: min(max(time.Duration(gs.end-boot), 0), restartWait), floor: gs.floor}
+	return grant{length: min(max(time.Duration(gs.end-boot), 0), 2*ExclusiveWait), floor: gs.floor}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"limitd/internal/base/handshake"
@@ -36,9 +37,9 @@ type Conn struct {
 	Greeting link.Status // the answer to its first probe, which says whose connection it is
 
 	socket    Socket
-	roundTrip time.Duration // how long TCP took to connect
-	asked     time.Time     // when the last probe was sent
-	err       error         // of that probe
+	roundTrip atomic.Int64 // ns: the quickest answer to a probe
+	asked     time.Time    // when the last probe was sent
+	err       error        // of that probe
 }
 
 // dial connects to whichever node is at an address, and agrees on the version of the protocol.
@@ -51,7 +52,7 @@ func (w *Watcher) dial(ctx context.Context, a *address, takeTurns bool) (*Conn, 
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{Stream: conn, socket: conn, roundTrip: time.Since(began)}
+	c := &Conn{Stream: conn, socket: conn}
 	defer context.AfterFunc(ctx, c.Close)()
 	conn.SetDeadline(time.Now().Add(timers.Handshake))
 	switch config := a.tls.Load(); {
@@ -72,6 +73,7 @@ func (w *Watcher) dial(ctx context.Context, a *address, takeTurns bool) (*Conn, 
 		c.Close()
 		return nil, err
 	}
+	c.roundTrip.Store(int64(min(time.Since(began), timers.Silence)))
 	return c, nil
 }
 
@@ -113,6 +115,9 @@ func (c *Conn) probe(self link.Proxy, roster link.Roster) (status link.Status, k
 	c.asked = time.Now()
 	c.Send(request, time.Now().Add(timers.Handshake))
 	status, killed, c.err = c.awaitStatus()
+	if c.err == nil {
+		c.roundTrip.Store(min(c.roundTrip.Load(), int64(time.Since(c.asked))))
+	}
 	return status, killed, c.err
 }
 
@@ -127,7 +132,8 @@ func (c *Conn) Ping() error {
 }
 
 func (c *Conn) awaitStatus() (link.Status, []link.SessionID, error) {
-	if c.silentFor(timers.Silence) && c.silentFor(timers.SecondLook) {
+	held := link.LongestHold + time.Duration(c.roundTrip.Load()) + timers.Overdue // is longer only for a distant node
+	if c.silentFor(max(timers.Silence, held)) && c.silentFor(timers.SecondLook) {
 		return link.Status{}, nil, errSilent
 	}
 	c.Stream.SetReadDeadline(time.Now().Add(timers.Silence))

@@ -45,8 +45,7 @@ type Node struct {
 	link atomic.Pointer[Conn]    // for the probes
 	stop context.CancelFunc      // ends the probes and the pools
 
-	roundTrip time.Duration // of its first connection
-	probing   stamp         // the probe that is under way
+	probing stamp // the probe that is under way
 
 	// These are guarded by Watcher.mu.
 	state  nodeState
@@ -63,6 +62,8 @@ type Node struct {
 func nodeKey(a *address, conn *Conn) string { return cmp.Or(conn.Greeting.Process, a.addr) }
 
 func (n *Node) addr() string { return n.via.Load().addr }
+
+func (n *Node) roundTrip() time.Duration { return time.Duration(n.link.Load().roundTrip.Load()) }
 
 // is and answers take a nil node too.
 func (n *Node) is(s nodeState) bool { return n != nil && n.state == s }
@@ -96,14 +97,14 @@ func (w *Watcher) adopt(a *address, conn *Conn) *Node {
 func (w *Watcher) add(a *address, conn *Conn) *Node {
 	ctx, stop := context.WithCancel(w.ctx)
 	n := &Node{
-		key: nodeKey(a, conn), id: conn.Greeting.Node, wake: newSignal(), stop: stop, roundTrip: conn.roundTrip,
+		key: nodeKey(a, conn), id: conn.Greeting.Node, wake: newSignal(), stop: stop,
 		status: conn.Greeting, err: errNotProbed, failed: time.Now(), dialed: time.Now(),
 	}
 	n.via.Store(a)
 	dial := func() (*Conn, error) { return w.dialNode(ctx, n, false) }
 	dialInTurn := func() (*Conn, error) { return w.dialNode(ctx, n, true) }
 	shared := pool.Config[*Conn]{Dial: dial, PingTimeout: timers.Silence, Dialers: 1, Max: w.cfg.MaxShared, MaxWait: timers.Borrow, Stats: &w.Pools}
-	shared.PingOverdue = func() time.Duration { return w.idlePatience() + n.roundTrip }
+	shared.PingOverdue = func() time.Duration { return w.idlePatience() + n.roundTrip() }
 	if conn.Greeting.Linked() {
 		shared.Warm = w.warm
 	}

@@ -108,7 +108,7 @@ func (w *Watcher) isDeposed(status link.Status, asked time.Time) bool {
 // a transfer it answers in time, and keeps its connections. It needs w.mu.
 func (w *Watcher) leaveReplaced(n *Node) {
 	w.replacedAt = time.Now()
-	wait := timers.Overdue + n.roundTrip
+	wait := timers.Overdue + n.roundTrip()
 	if asked := n.probing.age(); asked != never {
 		wait -= asked
 	}
