@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 const (
@@ -43,6 +45,11 @@ var unknownGrant = grant{length: Exclusive}
 // A grant travels in a field that Raft no longer reads: Leader in a request, and Peers in a vote. Its
 // first byte is 0, which tells it from the address that earlier releases send.
 const grantSize = 1 + 4 + 8 + 8
+
+func grantField(req *raft.AppendEntriesRequest) *[]byte {
+	//lint:ignore SA1019 The field is free because it is deprecated.
+	return &req.Leader
+}
 
 func (g grant) encode() []byte {
 	b := make([]byte, 1, grantSize)

@@ -13,6 +13,8 @@ import (
 
 // These tests pin what the exclusive lease assumes of hashicorp/raft. Each talks to one real instance over TCP.
 
+//lint:file-ignore SA1019 The deprecated field is what they test.
+
 // startRaft returns a follower that never stands by itself, and the transport of the other voter.
 func startRaft(t *testing.T) (r *raft.Raft, at raft.ServerAddress, peer *raft.NetworkTransport) {
 	own, peer := listen(t), listen(t)
