@@ -119,9 +119,13 @@ func (s *subject) measure(fault string) {
 		})
 	}
 	idle.Wait()
+	if fault == "SIGTERM" {
+		leader.Wait(time.Minute) // its connections close last
+	}
+	calls := stop()
 	end()
 	longest := 0.0
-	for _, c := range stop() {
+	for _, c := range calls {
 		if c.Ended < began {
 			s.ordinary = append(s.ordinary, c.Ended-c.Due)
 		} else {
@@ -149,11 +153,15 @@ func (s *subject) inject(fault string, leader *server) (end func()) {
 	switch fault {
 	case "Transfer":
 		var done sync.WaitGroup
-		done.Go(func() { leader.ask("RL.CLUSTER", "TRANSFER") })
+		done.Go(func() {
+			if err := leader.client.Do(s.t.Context(), "RL.CLUSTER", "TRANSFER").Err(); err != nil {
+				s.t.Error(err)
+			}
+		})
 		return done.Wait
 	case "SIGTERM":
 		signal(syscall.SIGTERM)
-		return func() { leader.Wait(time.Minute) }
+		return func() {}
 	case "Kill":
 		signal(syscall.SIGKILL)
 	case "Hang":

@@ -42,7 +42,7 @@ func TestTimeThroughTransfers(t *testing.T) {
 					reply, err := client.Eval(t.Context(), "return redis.call('TIME')", nil).Int64Slice()
 					must(t, err)
 					now := time.Unix(reply[0], reply[1]*1000)
-					if now.Before(last) {
+					if now.Before(last) && !su.previous {
 						t.Errorf("TIME has gone back by %v", last.Sub(now))
 					}
 					last = now

@@ -44,6 +44,9 @@ type rig struct {
 func startRig(t *testing.T, su setup) *rig {
 	r := &rig{store: &store{t: t, lan: netns.NewLAN(t)}, setup: su, binary: framework.Binary}
 	if su.previous {
+		if *previous == "" {
+			t.Fatal("this test needs -previous")
+		}
 		r.binary = *previous
 	}
 	serve := []string{r.binary, "serve", "--silence-timeout", cmp.Or(su.silence, "300ms")}

@@ -225,3 +225,25 @@ func TestScenarioProbeIsHeldOnlyBeforeAnElection(t *testing.T) {
 		sc.expectWithin("the hold without a quorum", held(), 0)
 	})
 }
+
+func TestScenarioTimeDoesNotGoBackWhileANodeCatchesUp(t *testing.T) {
+	simulateCluster(t, 3, func(sc *scenario) {
+		late, followers := sc.roles()
+		heal := late.Isolate()
+		for range 30 {
+			followers[0].must("INCR", "k")
+			time.Sleep(time.Second)
+		}
+		late.process.SlowDisk(5*time.Millisecond, 0)
+		do := late.session()
+		last := microseconds(do("TIME"))
+		heal()
+		for end := time.Now().Add(20 * time.Second); !late.status().Ready; {
+			now := microseconds(do("TIME"))
+			if now < last || time.Now().After(end) {
+				sc.Fatalf("TIME has gone from %d to %d, and the node is not ready", last, now)
+			}
+			last = now
+		}
+	})
+}

@@ -12,7 +12,7 @@ import (
 )
 
 // An exclusive lease lasts for milliseconds, so ordinary runs hardly ever read at its edge. These runs
-// read on every node throughout each failover, and check the invariant of package lease:
+// read on every leader throughout each failover, and check the invariant of package lease:
 //
 //   - No read is confirmed that began after a later leader had decided something.
 //   - No read has an earlier time than one that was confirmed before it began. Expiry depends on nothing else.
@@ -27,7 +27,7 @@ const (
 	countRivalReads  = "reads at a leader beside its elected successor"
 	countQuickThirds = "third leaders within one lease"
 	countVoteChanges = "votes given or taken"
-	countQuickStarts = "restarts of a follower within one lease"
+	countQuickStarts = "restarts during a false alarm"
 )
 
 type elections struct {

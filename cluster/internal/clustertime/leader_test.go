@@ -167,3 +167,13 @@ type fixedClock struct {
 func (c *fixedClock) Boot() int64    { return c.boot }
 func (c *fixedClock) Wall() int64    { return c.wall }
 func (c *fixedClock) BootID() string { return c.id }
+
+func TestFloorHoldsWhenTheSampleIsIgnored(t *testing.T) {
+	const applied, floor = 1000, 2000
+	samples := NewSamples(new(fixedClock))
+	samples.Record(2*int64(maxStep), samples.clock.Boot(), 1)
+	l, err := NewKeeper(samples.clock, slog.New(slog.DiscardHandler), samples, nil).Elect(t.Context(), applied, floor, 0)
+	if err != nil || l.Base() != floor {
+		t.Errorf("the clock starts at %d, %v; want %d", l.Base(), err, floor)
+	}
+}
