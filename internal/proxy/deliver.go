@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -89,6 +90,11 @@ func (s *session) deliver() error {
 		if err == nil {
 			err = s.attempt(&d, v, to, last)
 		}
+		foundLeader := v.InOutage() && !s.p.nodes.View().InOutage()
+		if err == nil && foundLeader && s.worthRepeating(&d) {
+			s.own.discard() // it no longer has the state from before the batch
+			continue
+		}
 		if err == nil && last {
 			s.p.stats.timeouts.Add(1)
 		}
@@ -104,7 +110,6 @@ func (s *session) deliver() error {
 		if last {
 			lastFailures++
 		}
-		foundLeader := v.InOutage() && !s.p.nodes.View().InOutage()
 		triedAll := last && !foundLeader && lastFailures >= v.NodesUp
 		final := isFinal(err)
 		if s.canStayHome(v, to, err) {
@@ -116,6 +121,16 @@ func (s *session) deliver() error {
 		}
 		v.AwaitChange(pause)
 	}
+}
+
+// worthRepeating reports whether a survivor's reply is only an error that a leader would not give, and
+// there is time to ask one. CLUSTERDOWN says that nothing in the batch has taken effect.
+func (s *session) worthRepeating(d *delivery) bool {
+	if s.reply.Outcome != link.Answered {
+		return false
+	}
+	first, rest, _ := bytes.Cut(s.reply.Replies, []byte("\r\n"))
+	return bytes.HasPrefix(first, []byte("-CLUSTERDOWN ")) && len(rest) == 0 && time.Now().Before(s.endOfPatience(d))
 }
 
 // isFinal reports whether it is of no use to try another node.

@@ -20,6 +20,9 @@ func TestIdleProxyLeavesAHungNodeWhenItsPingIsOverdue(t *testing.T) {
 func TestLatePingsCauseNoHandshake(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
 		c := r.dial(r.addr)
+		dials := func() int64 { return r.nodes[0].dials.Load() + r.nodes[1].dials.Load() }
+		atStart := dials()
+		r.eventually("the regular recheck has passed", func() bool { return dials() > atStart })
 		r.idle()
 		r.each(func(n *rigNode) { n.delay.Store(int64(200 * ms)) })
 		wantBetween(t, "dials", growth(&r.nodes[0].dials, func() {
@@ -89,5 +92,34 @@ func TestDistantNodesAreNotLate(t *testing.T) {
 		holds.Store(true)
 		r.idle()
 		c.do("PING", "* pong")
+	})
+}
+
+func TestProxyWithoutNodesFindsThemSoonAfterTheirReturn(t *testing.T) {
+	simulate(t, watchful, func(t *testing.T, r *rig) {
+		for range 10 {
+			r.each((*rigNode).kill)
+			time.Sleep(5 * time.Second)
+			r.each((*rigNode).restart)
+			time.Sleep(210 * ms)
+			r.dial(r.addr).do("INCR k", ":")
+		}
+	})
+}
+
+// The survivor's error is on its way while the proxy finds the leader.
+func TestSurvivorsErrorGivesWayToALeader(t *testing.T) {
+	simulate(t, watchful, func(t *testing.T, r *rig) {
+		r.nodes[0].kill()
+		r.beginOutage()
+		r.nodes[0].restart()
+		time.Sleep(2 * time.Second)
+		r.atNextBatch(arrives, func() {
+			r.nodes[1].delay.Store(int64(280 * ms))
+			time.AfterFunc(10*ms, func() {
+				r.Down.Store(false)
+			})
+		})
+		r.dial(r.addr).do("INCR k", ":1")
 	})
 }

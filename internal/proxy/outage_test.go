@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/proxy/timers"
 	"limitd/internal/proxy/watch"
 )
 
@@ -149,6 +150,7 @@ func TestFailedSessionEndsSoonAfterTheOutage(t *testing.T) {
 			r.idle()
 			c, most := r.dial(r.addr), 2010*ms
 			c.do("INCR k", "-CLUSTERDOWN")
+			time.Sleep(2 * timers.HurriedSweeps) // for the sweeps that this call has asked for
 			r.each((*rigNode).restart)
 			began := time.Now()
 			if calling {

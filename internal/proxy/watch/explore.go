@@ -2,11 +2,14 @@ package watch
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"limitd/internal/base/osutil"
@@ -90,6 +93,8 @@ func (w *Watcher) dialIsDue(a *address) bool {
 	switch {
 	case a.dial.ended.IsZero():
 		return true
+	case w.View().NodesUp == 0 && nothingListens(a.err): // such dials cost no node anything, and all calls depend on them
+		return time.Since(a.dial.ended) >= timers.MinBackoff
 	case time.Now().Before(a.dial.notBefore):
 		return false
 	case a.last.is(silent) && a.last.mute < timers.Dropped: // if the node is only slow, a handshake makes that worse
@@ -100,6 +105,11 @@ func (w *Watcher) dialIsDue(a *address) bool {
 		return true
 	}
 	return a.dial.leaderless >= searchAfter && !w.mostAddressesFail() && w.spreadIsOver(a)
+}
+
+// nothingListens reports whether a dial was refused, or closed as by a load balancer without nodes.
+func nothingListens(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
 }
 
 // spreadIsOver is the part of the backoff that grows with the fleet. A TLS handshake costs as much as twenty
