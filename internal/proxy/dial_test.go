@@ -226,7 +226,12 @@ func TestTargetsAreReadAtOnceWhileANodeIsDown(t *testing.T) {
 func TestPoolDialsAgainIfItsLoadBalancerLeadsToANodeThatHangs(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
 		r.nodes[1].silent.Store(true)
-		r.restartProxy(r.balancer(func(number int64) int64 { return 1 - number%2 }))
+		r.restartProxy(r.balancer(func(number int64) int64 {
+			if number == 2 { // the pool's first dial; a recheck of the address may come at any time after it
+				return 1
+			}
+			return 0
+		}))
 		r.dial(r.addr).takes("INCR k", ":1", 600*ms, 900*ms)
 	})
 }
