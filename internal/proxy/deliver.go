@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidwall/redcon"
+
 	"limitd/internal/proxy/link"
 	"limitd/internal/proxy/timers"
 	"limitd/internal/proxy/watch"
@@ -123,14 +125,20 @@ func (s *session) deliver() error {
 	}
 }
 
-// worthRepeating reports whether a survivor's reply is only an error that a leader would not give, and
-// there is time to ask one. CLUSTERDOWN says that nothing in the batch has taken effect.
-func (s *session) worthRepeating(d *delivery) bool {
-	if s.reply.Outcome != link.Answered {
+// worthRepeating reports whether a survivor has failed the batch only for lack of a leader, and there is
+// time to ask one. A node says CLUSTERDOWN only if the whole pipeline may be sent again.
+func (s *session) worthRepeating(d *delivery) (worth bool) {
+	if s.reply.Outcome == link.Decided || !time.Now().Before(s.endOfPatience(d)) {
 		return false
 	}
-	first, rest, _ := bytes.Cut(s.reply.Replies, []byte("\r\n"))
-	return bytes.HasPrefix(first, []byte("-CLUSTERDOWN ")) && len(rest) == 0 && time.Now().Before(s.endOfPatience(d))
+	for rest := s.reply.Replies; len(rest) > 0 && !worth; {
+		n, reply := redcon.ReadNextRESP(rest)
+		if n == 0 {
+			return false // a type of RESP3
+		}
+		worth, rest = bytes.HasPrefix(reply.Raw, []byte("-CLUSTERDOWN ")), rest[n:]
+	}
+	return worth
 }
 
 // isFinal reports whether it is of no use to try another node.

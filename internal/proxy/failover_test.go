@@ -120,6 +120,8 @@ func TestSurvivorsErrorGivesWayToALeader(t *testing.T) {
 				r.Down.Store(false)
 			})
 		})
-		r.dial(r.addr).do("INCR k", ":1")
+		c := r.dial(r.addr)
+		c.send("MULTI", "INCR k", "EXEC")
+		c.expect("+OK", "+QUEUED", "* :1")
 	})
 }
