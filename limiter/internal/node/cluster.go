@@ -18,7 +18,6 @@ type Cluster interface {
 	Router
 	continuer
 	failoverRouter
-	leaseKeeper
 	outageRouter
 	plannedRouter
 	remoteRouter
@@ -73,6 +72,7 @@ type failoverRouter interface {
 }
 
 // leaseKeeper is implemented by a [Router] whose exclusive lease lapses while no call needs it.
+// It is not part of Cluster, because a released interface cannot gain a method.
 type leaseKeeper interface {
 	// KeepLease prevents that for the rest of this leader's term.
 	KeepLease()
