@@ -63,6 +63,9 @@ type Status struct {
 
 	Leaderless    time.Duration // for how long it has had no leader that could decide its calls
 	SlowTransfers uint64        // times that it has handed over because it was slow
+
+	LeaderAge      time.Duration // since the leader took over, by that leader's own account
+	LeaderAgeKnown bool          // false without a read lease, or if the leader has not said
 }
 
 // Status says how the node stands.
@@ -116,6 +119,7 @@ func (n *Node) Status() Status {
 	s.FastElections, s.SilenceElections = n.failover.Started()
 	s.SilenceTimeout, s.LongestSilence = n.detector.Timeout(), n.detector.LongestSilence()
 	s.Leaderless, s.SlowTransfers = n.Leaderless(), n.monitor.SlowTransfers()
+	s.LeaderAge, s.LeaderAgeKnown = n.leaderAge(id, s.Term)
 	s.Drift, s.DriftKnown = n.health.drift(st.Offset)
 	s.ZoneData, s.ZoneMismatches = n.cfg.ZoneData, len(n.health.otherZoneData())
 	s.Saves = n.replica.FSM.Saves()
@@ -129,6 +133,22 @@ func (n *Node) Status() Status {
 	}
 	s.LogWriteP99, s.LogWrites = n.disk.WriteLatency(0.99)
 	return s
+}
+
+// leaderAge returns how long ago leader took over in term, if that is known. Only the leader can tell, because
+// a node that was down or paused notices an election long after it happened.
+func (n *Node) leaderAge(leader raft.ServerID, term uint64) (time.Duration, bool) {
+	if !n.lease.InTouch() {
+		return 0, false // there may be a newer leader
+	}
+	if l := n.lead.Current(); l != nil && l.Term == term && leader == n.replica.ServerID() {
+		return time.Duration(n.clock.Boot() - l.Since), true
+	}
+	p, ok := n.peers.PolledMember(leader)
+	if !ok || p.Status.LedTerm != term {
+		return 0, false // the status predates the election, or comes from an older release
+	}
+	return p.Status.LedFor + time.Duration(n.clock.Boot()-p.Heard), true
 }
 
 // current says that this node leads, or is in touch with its leader.
@@ -145,6 +165,9 @@ func (n *Node) ownStatus() peerview.Status {
 	}
 	s.SetLineage(n.replica.Lineage())
 	s.Leads = n.Leading()
+	if l := n.lead.Current(); l != nil {
+		s.LedTerm, s.LedFor = l.Term, time.Duration(n.clock.Boot()-l.Since)
+	}
 	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.Report()
 	s.DetectsSilence, s.Started = n.cfg.SilenceTimeout > 0, n.startedAt
 	s.Moved = n.replica.Moves()

@@ -122,7 +122,7 @@ func clusterNodes(c *client, dst []byte, _ [][]byte) []byte {
 
 func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	st := c.srv.svc.Status()
-	dst = redcon.AppendArray(dst, 2*26)
+	dst = redcon.AppendArray(dst, 2*27)
 	dst = appendPair(dst, "id", st.ID)
 	dst = appendPair(dst, "raft_id", st.RaftID)
 	dst = appendPair(dst, "role", st.Role)
@@ -148,7 +148,12 @@ func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	dst = appendIntPair(dst, "keeps_voters", int64(st.KeepsVoters))
 	dst = appendPair(dst, "waiting", st.Waiting)
 	dst = appendIntPair(dst, "config_index", int64(st.ConfigIndex))
-	return appendPair(dst, "critical_zone", st.CriticalZone)
+	dst = appendPair(dst, "critical_zone", st.CriticalZone)
+	leaderAge := int64(-1)
+	if st.LeaderAgeKnown {
+		leaderAge = st.LeaderAge.Milliseconds()
+	}
+	return appendIntPair(dst, "leader_age_ms", leaderAge)
 }
 
 func rlHash(c *client, dst []byte, _ [][]byte) []byte {

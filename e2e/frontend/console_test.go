@@ -126,6 +126,8 @@ func TestDemoAndTop(t *testing.T) {
 	p := start("Console: http://" + framework.Addr(web) + "/\n")
 	framework.AwaitHTTP(t, "http://"+framework.Addr(web), 200, "<title>limitd console")
 	top(`(?s)n1 +leader +[1-9].*\nsearch +[1-9].*\ngeocoding `, "top", "--rows", "20")
+	top(`\nn1 became the leader \d+ (s|min).* ago\.\n`, "top")
+	top(`\nleader_age_ms +[1-9]`, "cluster", "status")
 	top(`"policies": ?\[\s*\{\s*"name": ?"login"`, "top", "login", "--json")
 	r := framework.Dial(t, framework.Addr(port))
 	r.Do(t.Context(), "RL.TAKE", "\x1b[2J\n\xff", "1/1m", "COST", 2)

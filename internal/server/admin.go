@@ -64,6 +64,9 @@ func (a nodeAdmin) Status() admin.Status {
 		SlowTransfers: s.SlowTransfers,
 		Leaderless:    s.Leaderless,
 
+		LeaderAge:      s.LeaderAge,
+		LeaderAgeKnown: s.LeaderAgeKnown,
+
 		SilenceElections: s.SilenceElections, SilenceTimeout: s.SilenceTimeout, LongestSilence: s.LongestSilence,
 
 		PeerCertExpiry: s.PeerCertExpiry,

@@ -28,6 +28,7 @@ type Overview struct {
 	Conflicts     []string              `json:"conflicts,omitzero"`     // Raft IDs of the nodes with another history that this node hears
 	CriticalZone  string                `json:"critical_zone,omitzero"` // see admin.Status
 	Shard         *ShardOverview        `json:"shard,omitzero"`         // nil unless the cluster is a shard
+	Leader        *LeaderOverview       `json:"leader,omitzero"`        // nil unless this node knows when the leader took over
 	PolicyVersion int64                 `json:"policy_version"`
 	Nodes         []NodeOverview        `json:"nodes"`
 	Policies      []PolicyOverview      `json:"policies"` // most denials first
@@ -36,6 +37,12 @@ type Overview struct {
 	Busiest       []BusyKey             `json:"busiest_keys"`
 	Scripts       []limiter.Script      `json:"scripts"` // most time first
 	Databases     []limiter.Database    `json:"databases"`
+}
+
+// LeaderOverview says which node leads, and how long ago it took over.
+type LeaderOverview struct {
+	ID    string `json:"id"`
+	AgeMS int64  `json:"age_ms"`
 }
 
 // ShardOverview says which shard an Overview covers.
@@ -110,6 +117,9 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 		o.Problem = problem.Error()
 	}
 	o.CriticalZone = status.CriticalZone
+	if status.LeaderAgeKnown {
+		o.Leader = &LeaderOverview{ID: status.LeaderID, AgeMS: status.LeaderAge.Milliseconds()}
+	}
 	if shard := s.Shard(); shard != nil {
 		o.Shard = &ShardOverview{Number: shard.Self, Serves: shard.Serves()}
 	}

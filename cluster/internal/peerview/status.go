@@ -36,6 +36,9 @@ type Status struct {
 	Leads           bool     `json:"leads,omitempty"`            // it may decide
 	Current         bool     `json:"current,omitempty"`          // it leads, or has applied what the leader committed a moment ago
 
+	LedTerm uint64        `json:"led_term,omitempty"` // the term in which it leads; 0: it does not lead, or does not say
+	LedFor  time.Duration `json:"led_for,omitempty"`  // since it took over in that term, ns
+
 	Peer       string `json:"peer,omitempty"`        // the peer address that it advertises
 	Voters     int    `json:"voters,omitempty"`      // its Config.Voters
 	NonVoter   bool   `json:"non_voter,omitempty"`   // its Config.NonVoter

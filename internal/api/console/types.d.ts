@@ -11,6 +11,7 @@ interface Overview extends Rates {
   problem: string;
   conflicts?: string[];
   critical_zone?: string;
+  leader?: { id: string; age_ms: number };
   shard?: { number: number; serves: boolean };
   policy_version: number;
   nodes: Member[];

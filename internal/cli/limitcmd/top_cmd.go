@@ -111,6 +111,9 @@ func formatTop(before, o topSample, rows int) string {
 	if o.Problem != "" {
 		fmt.Fprintf(w, "%s is NOT READY: %s\n", o.Node, o.Problem)
 	}
+	if l := o.Leader; l != nil {
+		fmt.Fprintf(w, "%s became the leader %s ago.\n", l.ID, cmdutil.Readable(l.AgeMS-l.AgeMS%1000))
+	}
 	for i, n := range o.Nodes {
 		if heading(i, "NODE\tROLE\tALLOWED/S\tDENIED/S\tSCRIPTS+DATA/S"); n.Reachable {
 			fmt.Fprintf(w, "%s\t%s\t%.1f\t%.1f\t%.1f\n", n.ID, n.Role, n.Allowed, n.Denied, n.Commands)

@@ -69,6 +69,9 @@ type Status struct {
 
 	Leaderless    time.Duration // for how long it has had no leader that could decide its calls
 	SlowTransfers uint64        // times that it has handed over because it was slow
+
+	LeaderAge      time.Duration // since the leader took over, by that leader's own account
+	LeaderAgeKnown bool          // false without a read lease, or if the leader has not said
 }
 
 // NodeInfo is one row of RL.CLUSTER NODES.

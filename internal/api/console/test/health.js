@@ -1,5 +1,6 @@
 // The steps in which a node is ready but its calls fail. The node has room for one ID.
 /* oxlint-disable no-await-in-loop */
+import assert from "node:assert/strict";
 import { api, inspectBoth, page, see } from "./page.js";
 
 const policies = `
@@ -57,6 +58,42 @@ export function healthSteps(node) {
       await see("#health", "Healthy");
       shard.serves = false;
       await see("#health", "Blocked");
+      await page.unrouteAll({ behavior: "wait" });
+    },
+
+    async election() {
+      await page.goto(node);
+      await see("#election", /^n1 became the leader \d+ (s|min) ago/);
+      let leader = { id: "n2", age_ms: 20000 };
+      await page.route(/\/overview/, async (route) => route.fulfill({ json: { ...(await (await route.fetch()).json()), leader } }));
+      await page.goto(node);
+      await see("#election", "n2 became the leader 20 s ago.");
+      leader = undefined;
+      await page.locator("#election").waitFor({ state: "hidden" });
+      await page.unrouteAll({ behavior: "wait" });
+    },
+
+    async callsBeforeThePageOpened() {
+      await check("strict", plain());
+      await page.goto(node);
+      await see("#command-period", /^Last \d+ s$/);
+      await page.evaluate(() => {
+        const now = performance.now.bind(performance);
+        performance.now = () => now() + 40000;
+      });
+      await see("#command-period", /^Last [45]\d s$/);
+      await see("#commands", /^No calls in the last [45]\d s/);
+    },
+
+    async earlierScripts() {
+      await page.route(/\/overview/, async (route) => {
+        const json = { ...(await (await route.fetch()).json()), allowed_per_second: 3, denied_per_second: 0 };
+        json.nodes[0].history.commands[0] = 15;
+        await route.fulfill({ json });
+      });
+      await page.goto(node);
+      await see("#command-rate:visible", "0");
+      assert.deepEqual(await page.locator("#allowed, #denied, #share").allTextContents(), ["3", "0", "0.0%"]);
       await page.unrouteAll({ behavior: "wait" });
     },
 

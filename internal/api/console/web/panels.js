@@ -26,8 +26,9 @@ export function render(o) {
   showHealth(...health(o, calls));
   show("shard", o.shard ? `Shard ${o.shard.number}` : "");
   const hasCommands = o.nodes.some((n) => n.history?.commands.some(Boolean));
-  const share = hasCommands ? "unknown" : percent(o.denied_per_second, o.allowed_per_second + o.denied_per_second);
-  const rate = hasCommands ? lowerBound : count;
+  const incomplete = o.commands_per_second > 0; // earlier commands have no part in the present rates
+  const share = incomplete ? "unknown" : percent(o.denied_per_second, o.allowed_per_second + o.denied_per_second);
+  const rate = incomplete ? lowerBound : count;
   show("allowed", rate(o.allowed_per_second));
   show("denied", rate(o.denied_per_second));
   // Calls that fail are neither allowed nor denied, so a share would look healthy.
@@ -36,6 +37,7 @@ export function render(o) {
   byId("errors").classList.toggle("alarm", failing(errors));
   show("latency", latency(p99));
   show("error-codes", errors?.size ? `Recent errors: ${[...errors.keys()].toSorted().join(", ")}` : "");
+  show("election", o.leader ? `${o.leader.id} became the leader ${duration(o.leader.age_ms)} ago.` : "");
   show("via", `Seen from ${o.node}`);
 
   const hasPolicies = o.policy_version > 0;
@@ -56,7 +58,9 @@ export function render(o) {
   panel("webhooks", Boolean(webhooks), webhooks || "");
   panel("busiest", o.busiest_keys.length > 0, busiestTable(o.busiest_keys));
   panel("scripts", o.scripts.length > 0, scriptTable(o.scripts));
-  panel("commands", hasCommands || decides, commandTable(gauges.commands(o.nodes)));
+  const seconds = gauges.seconds(o.nodes);
+  show("command-period", seconds ? `Last ${seconds} s` : "");
+  panel("commands", hasCommands || decides, commandTable(gauges.commands(o.nodes), seconds));
   panel("databases", o.databases.length > 0, databaseTable(o.databases));
 }
 

@@ -16,10 +16,10 @@ function time(ns) {
   return ns < 1e9 ? `${count(ns / 1e6)} ms` : `${count(ns / 1e9)} s`;
 }
 
-/** @param {CommandRates[]} commands */
-export const commandTable = (commands) => table(["Command", "Calls/s", "Errors/s", "p99"],
+/** @param {CommandRates[]} commands @param {number} seconds that they cover */
+export const commandTable = (commands, seconds) => table(["Command", "Calls/s", "Errors/s", "p99"],
   commands.map((c) => row("", code(c.name), perSecond(c.calls), el("span", c.errors ? "alarm" : "", perSecond(c.errors)), latency(c.p99))),
-  "Waiting for calls.");
+  seconds ? `No calls in the last ${seconds} s.` : "Measuring…");
 
 /** @param {Overview["busiest_keys"]} keys */
 export function busiestTable(keys) {

@@ -12,7 +12,7 @@ function p99(upTo) {
   return timed ? 2 ** upTo.findIndex((n) => n >= 0.99 * timed) / 1000 : undefined;
 }
 
-/** Error rates and latency over the last minute, from the growth of each process's counters. */
+/** Error rates and latency over up to a minute, from the growth of each process's counters. */
 export class Gauges {
   /** @type {Map<string, {time: number, vitals: Vitals}[]>} */
   #samples = new Map();
@@ -72,6 +72,12 @@ export class Gauges {
       }
     }
     return [...sums].map(([name, { calls, errors, upTo }]) => ({ name, calls, errors, p99: p99(upTo) })).toSorted((a, b) => b.calls - a.calls);
+  }
+
+  /** Returns how many seconds the figures cover: fewer than a minute after the page was opened, hidden or paused.
+   * @param {Member[]} nodes */
+  seconds(nodes) {
+    return Math.floor(Math.max(0, ...this.#spans(nodes).map(({ first, last }) => last.time - first.time)));
   }
 
   /** Returns the first and the last sample of each node that has two. @param {Member[]} nodes */
