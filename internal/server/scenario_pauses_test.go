@@ -161,10 +161,14 @@ func TestScenarioFailoverDoesNotLoseTheTimeOfASync(t *testing.T) {
 		for _, n := range sc.nodes {
 			n.process.SlowDisk(50*time.Millisecond, 0)
 		}
-		old, _ := sc.roles()
+		old, followers := sc.roles()
 		old.must("INCR", "k")
 		before := old.status().WallOffset
+		for _, n := range followers { // they forget their floors, so only their samples tell the time
+			n.terminate()
+		}
 		old.kill()
+		sc.start(followers...)
 		time.Sleep(time.Second)
 		next, _ := sc.roles()
 		sc.expectWithin("the lost time", time.Duration(before-next.status().WallOffset), 2*time.Millisecond)

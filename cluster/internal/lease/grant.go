@@ -89,3 +89,31 @@ func (gs *grants) left(boot int64) grant {
 	defer gs.mu.Unlock()
 	return grant{length: min(max(time.Duration(gs.end-boot), 0), 2*ExclusiveWait), floor: gs.floor}
 }
+
+// maxRunOn is the age from which a floor is not advanced, because the boot clock may have drifted or jumped.
+const maxRunOn = 5 * time.Second
+
+// runningFloor is the newest floor that this node has had from a leader itself. It advances once its grant has ended.
+type runningFloor struct {
+	mu      sync.Mutex
+	floor   floor
+	reached int64 // boot clock by which the leader's clock has shown it
+}
+
+func (r *runningFloor) record(g grant, boot int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if newest(r.floor, g.floor) != r.floor {
+		r.floor = g.floor
+		r.reached = boot + int64(g.length+g.length/100)
+	}
+}
+
+func (r *runningFloor) at(boot int64) floor {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.floor.term == 0 || boot-r.reached > int64(maxRunOn) {
+		return floor{}
+	}
+	return floor{r.floor.term, r.floor.at + boot - r.reached}
+}
