@@ -62,6 +62,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c.ob.Init(nc, &s.buffers, s.cfg.WriteTimeout, s.cfg.OutputBuffer)
 	c.batch.arrived = c.inputArrived
 	c.watch = c.watchClose
+	c.transport = nc
 	if s.cfg.TLS != nil {
 		c.useTLS(s.cfg.TLS)
 	}

@@ -93,6 +93,9 @@ func (c *client) gatherRequest(q *link.Request, inGroup bool) {
 		Slot: q.Slot, Number: q.Number, Length: len(q.Commands), Again: q.Flags&link.Again != 0, Last: q.Flags&link.Last != 0,
 		Timeout: q.Timeout(),
 	}}
+	if c.sharing != nil { // on other links, the proxy closes its direction to end a wait
+		c.proxied.attempt.Link = c.sharing
+	}
 	if q.Flags&link.StandIn != 0 {
 		c.s.repeat.cmd = nil // execRepeat would gather a call without asking turnsAway
 	}

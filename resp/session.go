@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -68,8 +69,9 @@ type client struct {
 	permit       permit // is held while an expensive batch runs
 	quit         error  // why the connection ends after this batch; nil: it stays open
 
-	watch  func(gone chan<- struct{}) (stop func()) // see watchClose; may be nil
-	hangUp func() error                             // closes the connection, from any goroutine; may be nil
+	transport net.Conn                                 // below TLS; may be nil
+	watch     func(gone chan<- struct{}) (stop func()) // see watchClose; may be nil
+	hangUp    func() error                             // closes the connection, from any goroutine; may be nil
 
 	receipts limiter.Receipts // for WAIT
 	watching watching

@@ -10,6 +10,7 @@ contents:
   - {src: "${STAGE}/limitd", dst: /usr/bin/limitd, expand: true}
   - {src: deploy/package/limitd.service, dst: /usr/lib/systemd/system/limitd.service, file_info: {mode: 0644}}
   - {src: deploy/package/limitd-proxy.service, dst: /usr/lib/systemd/system/limitd-proxy.service, file_info: {mode: 0644}}
+  - {src: deploy/package/limitd-proxy.socket, dst: /usr/lib/systemd/system/limitd-proxy.socket, file_info: {mode: 0644}}
   - {src: deploy/package/limitd-backup.service, dst: /usr/lib/systemd/system/limitd-backup.service, file_info: {mode: 0644}}
   - {src: deploy/package/limitd-backup.timer, dst: /usr/lib/systemd/system/limitd-backup.timer, file_info: {mode: 0644}}
   - {dst: /etc/limitd, type: dir, file_info: {mode: 0755}}

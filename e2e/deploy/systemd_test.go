@@ -154,8 +154,9 @@ func (d *debian) usePackage(install, remove string) {
 	d.want("stat -c %U:%a "+backup, "^limitd:600$")
 	d.want("limitd snapshot inspect "+backup, `(?m)^records +[1-9]`)
 
-	d.want(remove, "")
-	d.want(show+"ActiveState"+units, `^(inactive\s*){3}$`)
+	d.useSocket()
+	d.want(remove+"; rm -r /etc/systemd/system/limitd-proxy.socket.d", "")
+	d.want(show+"ActiveState limitd-proxy.socket"+units, `^(inactive\s*){4}$`)
 	d.want("test ! -e /usr/bin/limitd; test -s "+backup+"; find /etc/systemd -name 'limitd*'", "^$")
 	d.want(install+"; systemctl start limitd", "")
 	d.await("limitd take k 100/365d --addr 127.0.0.1:6380 --json --id last", `"remaining": 95\b`)

@@ -75,22 +75,31 @@ func (d *delivery) notCounting(wait, timeout time.Duration) {
 
 // deliver sends the first commands until a node answers them, and leaves its answer in s.reply.
 func (s *session) deliver() error {
-	d := delivery{size: s.doubt, frozenBefore: s.p.nodes.Frozen(), deadline: time.Now().Add(s.p.cfg.Timeout)}
+	now := time.Now()
+	d := delivery{size: s.doubt, frozenBefore: s.p.nodes.Frozen(), deadline: now.Add(s.p.cfg.Timeout)}
 	if d.size == 0 {
 		d.size = len(s.in.batch())
 	}
-	s.p.nodes.BeforeBatch()
-	s.overdue.StartForBatch()
+	s.presence.begin(now)
+	defer s.countIfGaveUp(&d)
+	s.overdue.StartForBatch(now)
 	defer s.overdue.Stop()
+	s.p.nodes.BeforeBatch()
 	lastFailures := 0
 	for pause := time.Duration(0); ; pause = min(max(2*pause, timers.FirstRetry), timers.LongestRetry) {
 		v, last, answered := s.awaitLeader(&d)
 		if answered {
 			return nil
 		}
+		if s.abandoned() {
+			return errAbandoned
+		}
 		to, err := s.choose(v, &d)
 		if err == nil {
 			err = s.attempt(&d, v, to, last)
+		}
+		if errors.Is(err, errAbandoned) {
+			return err
 		}
 		foundLeader := v.InOutage() && !s.p.nodes.View().InOutage()
 		if err == nil && foundLeader && s.worthRepeating(&d) {

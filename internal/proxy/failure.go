@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -17,6 +18,10 @@ import (
 func (s *session) fail(cause error) {
 	if hasCode(cause, link.Killed) {
 		return // without a reply, as at a node
+	}
+	if errors.Is(cause, errAbandoned) {
+		s.refuseAbandoned()
+		return
 	}
 	event := "no node has answered a client; failing its commands"
 	if hasCode(cause, "WRONGPASS") {
@@ -41,13 +46,19 @@ func (s *session) fail(cause error) {
 	if !awaitsClose {
 		s.refuseWhileNoNodeIsUp(notCharged)
 	}
+	s.p.stats.unsent.Add(s.refuseRest(notCharged))
+}
+
+// refuseRest is refuse for all that the client has sent.
+func (s *session) refuseRest(text string) (failed uint64) {
 	s.readArrived()
 	for end := time.Now().Add(timers.Linger); len(s.in.sizes) > 0; {
-		s.p.stats.unsent.Add(s.refuse(s.in.whole, notCharged))
+		failed += s.refuse(s.in.whole, text)
 		if time.Now().Before(end) {
 			s.readArrived()
 		}
 	}
+	return failed
 }
 
 // refuse answers the commands in the first size bytes of the input without a node, and returns the number of errors.

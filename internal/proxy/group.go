@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,6 +38,7 @@ type group struct {
 	run      link.Run
 	request  []byte
 	members  []*session
+	parts    []link.Part // one for each member
 	deadline time.Time
 }
 
@@ -52,12 +54,32 @@ func newGroup(s *session, part *link.Part, deadline time.Time) *group {
 func (g *group) add(s *session, part *link.Part) {
 	g.run.Add(part)
 	g.members = append(g.members, s)
+	g.parts = append(g.parts, *part)
+}
+
+// dropAbandoned removes the members whose clients have given up while the group waited for a connection.
+func (g *group) dropAbandoned() {
+	if !slices.ContainsFunc(g.members, (*session).abandoned) {
+		return
+	}
+	members, parts := g.members, g.parts
+	g.members, g.parts = nil, nil
+	g.run.Reset()
+	for i, s := range members {
+		if s.abandoned() {
+			s.answered <- unsent{errAbandoned}
+		} else {
+			g.add(s, &parts[i])
+		}
+	}
 }
 
 func (g *group) recycle() {
 	g.run.Reset()
 	clear(g.members)
 	g.members = g.members[:0]
+	clear(g.parts)
+	g.parts = g.parts[:0]
 	spareGroups.Put(g)
 }
 
@@ -119,12 +141,15 @@ func (s *session) sendShared(n *watch.Node, part *link.Part, deadline time.Time,
 	}
 	up, err := borrow(get, deadline)
 	s.p.groups.seal(key, g)
+	g.dropAbandoned()
 	if len(g.members) > 1 {
 		s.p.stats.grouped.Add(uint64(len(g.members)))
 	}
 	switch {
 	case err != nil:
 		failAll(g.members, err)
+	case len(g.members) == 0:
+		n.Shared.Put(up)
 	case g.exchange(up):
 		n.Shared.Put(up)
 		if s.p.groups.underWay.Load() > 1 {

@@ -20,7 +20,7 @@ type stats struct {
 	grouped                 atomic.Uint64 // batches that have shared a request
 	timeouts                atomic.Uint64 // batches that a node has answered in the last attempts
 	inDoubt, unsent         atomic.Uint64 // commands that the proxy itself has failed
-	refused                 atomic.Uint64 // clients
+	refused, gaveUp         atomic.Uint64 // clients
 	relayed                 atomic.Int64  // sessions, now
 }
 
@@ -89,6 +89,7 @@ func (p *Proxy) Metrics() prometheus.Collector {
 	counter("timeouts_total", "Batches that no leader decided in time, so that a node answered with an error or by on_error.", nil, &p.stats.timeouts)
 	counter("moves_total", "Sessions that have moved to another node.", nil, &p.stats.moves)
 	counter("refused_clients_total", "Connections that were refused at --max-clients.", nil, &p.stats.refused)
+	counter("impatient_clients_total", "Clients that hung up while they waited for an answer. If they retry, a call can be charged twice.", nil, &p.stats.gaveUp)
 	const failed = "Commands that the proxy has failed because no node answered. The label is perhaps or no."
 	counter("failed_commands_total", failed, prometheus.Labels{"charged": "perhaps"}, &p.stats.inDoubt)
 	counter("failed_commands_total", failed, prometheus.Labels{"charged": "no"}, &p.stats.unsent)

@@ -24,14 +24,22 @@ func (p *Proxy) Inner() *Inner {
 	return in
 }
 
-// Dial opens a client's connection.
+// Dial opens a client's connection. The proxy never abandons its batches, because a pipe does not show a hang-up.
 func (in *Inner) Dial(context.Context) (net.Conn, error) {
 	client, server := net.Pipe()
-	select {
-	case in.dialed <- server:
-		return client, nil
-	case <-in.open.Done():
+	if !in.Offer(server) {
 		return nil, net.ErrClosed
+	}
+	return client, nil
+}
+
+// Offer has the proxy accept a connection, unless the listener is closed.
+func (in *Inner) Offer(conn net.Conn) bool {
+	select {
+	case in.dialed <- conn:
+		return true
+	case <-in.open.Done():
+		return false
 	}
 }
 

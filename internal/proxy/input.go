@@ -32,6 +32,8 @@ type input struct {
 	filled bool   // the last read may have left input in the socket
 	parser wire.Parser
 	args   [][]byte
+
+	setsReplies bool // the client has ever sent CLIENT REPLY
 }
 
 func newInput(maxRequest int) input {
@@ -115,7 +117,7 @@ func (in *input) parse() {
 
 var hashSeed = maphash.MakeSeed()
 
-// noteKind adds a command to in.kind, in.script and in.slots.
+// noteKind adds a command to in.kind and the flags.
 func (in *input) noteKind(args [][]byte) {
 	if len(in.sizes) == 0 {
 		in.kind = 0
@@ -127,6 +129,9 @@ func (in *input) noteKind(args [][]byte) {
 	}
 	if len(args) == 3 && wire.Is(args[0], "script") {
 		in.script = true
+	}
+	if len(args) == 3 && wire.Is(args[0], "client") && wire.Is(args[1], "reply") {
+		in.setsReplies = true
 	}
 	significant := min(1, len(args))
 	if len(args) > 1 && namesScript(args[0]) {

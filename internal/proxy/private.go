@@ -108,6 +108,9 @@ func (s *session) sendAttached(d *delivery, to watch.Peer, part *link.Part, dead
 
 // exchange sends a request on s.own and reads s.reply. It discards the connection after an error.
 func (s *session) exchange(d *delivery, request []byte, deadline time.Time) error {
+	if s.abandoned() {
+		return unsent{errAbandoned}
+	}
 	s.own.used = time.Now()
 	s.own.Send(request, deadline)
 	err := s.own.In.Reply(&s.reply, s.hold)

@@ -22,6 +22,7 @@
 //
 // In Last, a node without a leader answers with an error, or as a policy's on_error says. In Failed, the proxy
 // writes the errors itself, and the session ends. A batch also fails at its timeout, or after timers.ResendWithin of freezes.
+// It fails before its next copy if its client has given up; see abandon.go.
 // With --sharded, another shard may answer in Waiting or Last; see standin.go. A command that cannot move,
 // such as SUBSCRIBE, ties the session to its node instead; see relay.go.
 //
@@ -80,7 +81,7 @@ type Proxy struct {
 	running  sync.WaitGroup // sessions
 
 	// Events that may be frequent are logged only now and then.
-	logFailure, logRefusal rate.Sometimes
+	logFailure, logRefusal, logGaveUp rate.Sometimes
 }
 
 // New returns a proxy, or the error of cfg.Targets.
@@ -94,6 +95,7 @@ func New(cfg Config) (*Proxy, error) {
 	p.buffers.Max = cfg.MaxBuffers
 	p.logFailure.Interval = timers.LogEvery
 	p.logRefusal.Interval = timers.LogEvery
+	p.logGaveUp.Interval = timers.AdviseEvery
 	return p, nil
 }
 
@@ -120,6 +122,7 @@ func (p *Proxy) Serve(ctx context.Context, ln net.Listener) {
 		p.admit(socket.Wrap(conn))
 	}
 
+	time.Sleep(timers.Drain)
 	p.stopping.Store(true)
 	p.seats.each(func(s *session) { s.conn.SetReadDeadline(time.Now()) })
 	late := time.AfterFunc(p.cfg.Timeout, func() {

@@ -58,6 +58,7 @@ type session struct {
 	trying    atomic.Pointer[watch.Node] // has got the latest copy
 	own       private
 	overdue   *watch.Alarm
+	presence  presence
 	stayUntil time.Time // after a failed move to the leader, when to try again
 
 	request  []byte     // memory of the next RL.BATCH
@@ -66,7 +67,8 @@ type session struct {
 }
 
 func newSession(p *Proxy, conn net.Conn) *session {
-	s := &session{p: p, conn: conn, in: newInput(p.cfg.MaxRequestBytes), overdue: p.nodes.NewAlarm(), answered: make(chan error, 1)}
+	s := &session{p: p, conn: conn, in: newInput(p.cfg.MaxRequestBytes), answered: make(chan error, 1)}
+	s.overdue = p.nodes.NewAlarm(s.lookAtClient)
 	rand.Read(s.token[:])
 	if from, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		s.port = uint16(from.Port)

@@ -39,6 +39,7 @@ type sidecar struct {
 	ready    func() bool
 	answered atomic.Int64 // when the last call was sent that it has answered, in Unix ns
 	thawAt   atomic.Int64 // Unix ns
+	leavers  leavers
 
 	// A proxy that knows of an outage fails a call sooner than it can find its links dropped.
 	excuses atomic.Int32 // how many more calls may fail for that reason
@@ -106,6 +107,7 @@ func (c faultyConn) Read(b []byte) (int, error) {
 
 func (c faultyConn) Write(b []byte) (int, error) {
 	defer c.of.awaitThaw()
+	c.of.leavers.check(c.of.w, b)
 	n, err := c.conn.Write(b)
 	if w := c.of.w; err == nil && protocol.BeginsBatch(b) {
 		switch w.chance(20) {

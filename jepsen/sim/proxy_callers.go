@@ -75,6 +75,7 @@ func (w *world) startCallers(busy *sidecar) (finish func()) {
 	for range 12 { // they call at the same moment, and so form groups
 		start(busy, func(c *caller) { c.callAfter(time.Until(time.Now().Truncate(2 * time.Second).Add(2 * time.Second))) })
 	}
+	start(busy, (*caller).callImpatiently)
 	start(sparse, func(c *caller) { c.callAfter(between(c.rng, time.Second, 7*time.Second)) })
 	start(frozen, (*caller).invoke)
 	start(nil, (*caller).startAndCall)

@@ -158,7 +158,7 @@ func required(minutes float64) []string {
 	}
 	names := []string{countResent, countLate, countForwardLost, countForwardLate, countRecalled}
 	if minutes >= 20 && !*oracleOnly && !*replace {
-		names = append(names, countRecalledLater, countProxyLost, countProxyLate, countFrozenCalls, countOutageStarts, countHidden, countRefused, countInDoubt)
+		names = append(names, countRecalledLater, countProxyLost, countProxyLate, countFrozenCalls, countOutageStarts, countHidden, countGaveUp, countRefused, countInDoubt)
 		for _, m := range moments {
 			names = append(names, m.count())
 		}

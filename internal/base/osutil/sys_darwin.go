@@ -18,6 +18,8 @@ const (
 	UnreadBytes = 0x4004667f // FIONREAD, _IOR('f', 127, int)
 	// TCPCork is the socket option that holds back partial segments.
 	TCPCork = unix.TCP_NOPUSH
+	// PollHangUp is the event of poll for a peer that has closed its side.
+	PollHangUp = unix.POLLHUP
 	// MaxRSSUnit is the unit of Rusage.Maxrss, in bytes.
 	MaxRSSUnit = 1
 )

@@ -16,6 +16,8 @@ const (
 	UnreadBytes = unix.SIOCINQ
 	// TCPCork is the socket option that holds back partial segments.
 	TCPCork = unix.TCP_CORK
+	// PollHangUp is the event of poll for a peer that has closed its side.
+	PollHangUp = unix.POLLRDHUP
 	// MaxRSSUnit is the unit of Rusage.Maxrss, in bytes.
 	MaxRSSUnit = 1024
 )

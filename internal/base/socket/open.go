@@ -4,6 +4,10 @@ import (
 	"io"
 	"net"
 	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"limitd/internal/base/osutil"
 )
 
 // CheckOpen returns an error if either side has closed the socket, or its read deadline has passed.
@@ -30,4 +34,21 @@ func CheckOpen(nc net.Conn) error {
 		return io.EOF
 	}
 	return err
+}
+
+// PeerClosed reports whether the other side has hung up or closed its direction, even behind unread input.
+// It is false for a connection that cannot tell, such as a net.Pipe, and does not wait for a concurrent read.
+func PeerClosed(nc net.Conn) bool {
+	c, ok := nc.(interface{ PeerClosed() bool })
+	return ok && c.PeerClosed()
+}
+
+// PeerClosed implements the function of that name.
+func (c *Conn) PeerClosed() (closed bool) {
+	c.raw.Control(func(fd uintptr) {
+		fds := []unix.PollFd{{Fd: int32(fd), Events: osutil.PollHangUp}}
+		n, _ := unix.Poll(fds, 0) // a signal interrupts it only if there is no event
+		closed = n > 0
+	})
+	return closed
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
-	"strings"
 	"syscall"
 	"time"
 
@@ -221,43 +220,4 @@ func fitDescriptors(maxClients int, log *slog.Logger) int {
 	fits := max(1, (int(limit.Cur)-ownDescriptors)/2)
 	log.Warn("the limit on open files allows fewer clients than --max-clients", "open_files", limit.Cur, "max_clients", fits)
 	return fits
-}
-
-func (f *proxyFlags) listener() (net.Listener, error) {
-	if path, ok := strings.CutPrefix(f.listen, "unix:"); ok {
-		return listenUnix(path)
-	}
-	loopback, err := config.CheckAddress(f.listen)
-	if err != nil {
-		return nil, err
-	}
-	if !loopback && !f.insecure {
-		return nil, errors.New("other machines can reach it, and clients send their passwords to it without TLS: use 127.0.0.1, or pass --insecure on a trusted network")
-	}
-	return net.Listen("tcp", f.listen)
-}
-
-// listenUnix listens on a socket file that every local user may use, as they may use a loopback port. It
-// replaces the socket of a proxy that was killed.
-func listenUnix(path string) (net.Listener, error) {
-	if path == "" {
-		return nil, errors.New("expected a path, as in unix:redis.sock")
-	}
-	if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSocket != 0 {
-		conn, err := net.Dial("unix", path)
-		if err == nil {
-			conn.Close()
-		} else if errors.Is(err, syscall.ECONNREFUSED) {
-			os.Remove(path)
-		}
-	}
-	ln, err := net.Listen("unix", path)
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Chmod(path, 0o666); err != nil {
-		ln.Close()
-		return nil, err
-	}
-	return ln, nil
 }

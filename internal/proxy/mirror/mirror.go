@@ -39,6 +39,7 @@ import (
 	"limitd/internal/base/socket"
 	"limitd/internal/base/switches"
 	"limitd/internal/proxy/mirror/board"
+	"limitd/internal/proxy/timers"
 )
 
 // Limitd is the ordinary proxy.
@@ -119,10 +120,13 @@ func (m *Mirror) Serve(ctx context.Context, ln net.Listener) {
 
 	working, abort := context.WithCancel(context.Background())
 	defer abort()
+	reading, stopReading := context.WithCancel(context.Background())
+	defer stopReading()
 	for {
 		conn, err := ln.Accept()
 		switch {
 		case errors.Is(err, net.ErrClosed):
+			time.AfterFunc(timers.Drain, stopReading)
 			time.AfterFunc(m.cfg.Timeout, abort)
 			sessions.Wait()
 			m.queue.drain(m.cfg.Timeout)
@@ -138,7 +142,7 @@ func (m *Mirror) Serve(ctx context.Context, ln net.Listener) {
 			sessions.Go(func() {
 				defer m.clients.Add(-1)
 				s := newSession(m, socket.Wrap(conn))
-				defer context.AfterFunc(ctx, s.stopReading)()
+				defer context.AfterFunc(reading, s.stopReading)()
 				s.serve(working)
 			})
 		}

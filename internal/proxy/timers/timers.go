@@ -31,8 +31,11 @@ const (
 	ClientWrite  = 5 * time.Second  // without taking any reply, after which a client loses its connection and buffers
 	ClientUpload = time.Minute      // for the rest of a large command, which holds shared memory
 	Linger       = 100 * ms         // before a close, whose reset would discard the last replies
+	FirstLook    = 10 * ms          // at the client of a late batch; above an ordinary call's time, and below any client's timeout
+	Drain        = 30 * ms          // after the last accept, in which a client that connects for each request can log in and call
 	AcceptRetry  = 50 * ms          // after a failed accept, which would otherwise spin
 	LogEvery     = 10 * time.Second // for events that every client may cause
+	AdviseEvery  = time.Minute      // for a warning about the clients' settings
 )
 
 // Sweeps and probes.

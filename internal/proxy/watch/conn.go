@@ -27,7 +27,9 @@ func dialTCP(ctx context.Context, addr string) (Socket, error) {
 	if err != nil {
 		return nil, err
 	}
-	return socket.Wrap(conn).(*socket.Conn), nil
+	c := socket.Wrap(conn).(*socket.Conn)
+	c.SetLinger(0) // or else the kernel would deliver an abandoned batch when a partition heals
+	return c, nil
 }
 
 // Conn is a connection to a node.

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"math/rand/v2"
@@ -149,28 +150,35 @@ func (w *Watcher) idlePatience() time.Duration {
 // Alarm asks for sweeps while a session waits.
 type Alarm struct {
 	w     *Watcher
+	look  func()
 	mu    sync.Mutex
 	timer *time.Timer
+	due   time.Time     // of the first ring; an earlier one is left from before Stop
+	quiet time.Duration // from the next ring to the first that asks for a sweep
 	every time.Duration // 0: stopped
 }
 
-// NewAlarm returns one that is stopped.
-func (w *Watcher) NewAlarm() *Alarm { return &Alarm{w: w} }
+// NewAlarm returns one that is stopped. It calls look at each ring.
+func (w *Watcher) NewAlarm(look func()) *Alarm { return &Alarm{w: w, look: look} }
 
-// StartForBatch starts the alarm of a new batch.
-func (a *Alarm) StartForBatch() {
+// StartForBatch starts the alarm of a new batch. Its first ring comes after timers.FirstLook, without a sweep.
+func (a *Alarm) StartForBatch(now time.Time) {
 	late := timers.Overdue
 	if a.w.batch.age() >= timers.PingAfter {
 		late = a.w.idlePatience()
 	}
-	a.Start(late, max(late, timers.HurriedSweeps))
+	a.start(now, timers.FirstLook, late-timers.FirstLook, max(late, timers.HurriedSweeps))
 	a.w.batch.set()
 }
 
 // Start sets the time until the first sweep, and between the further ones.
-func (a *Alarm) Start(after, every time.Duration) {
+func (a *Alarm) Start(after, every time.Duration) { a.start(time.Now(), after, 0, every) }
+
+func (a *Alarm) start(now time.Time, after, quiet, every time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.due = now.Add(after)
+	a.quiet = quiet
 	a.every = every
 	if a.timer == nil {
 		a.timer = time.AfterFunc(after, a.ring)
@@ -182,10 +190,15 @@ func (a *Alarm) Start(after, every time.Duration) {
 func (a *Alarm) ring() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.every > 0 {
-		a.w.HurryForCall()
-		a.timer.Reset(a.every)
+	if a.every == 0 || time.Now().Before(a.due) {
+		return
 	}
+	a.look()
+	if a.quiet == 0 {
+		a.w.HurryForCall()
+	}
+	a.timer.Reset(cmp.Or(a.quiet, a.every))
+	a.quiet = 0
 }
 
 // Stop ends what Start has begun.

@@ -111,6 +111,12 @@ func (c *conn) Quiet() (quiet bool) {
 	return quiet
 }
 
+// PeerClosed reports whether the other side writes no more.
+func (c *conn) PeerClosed() (closed bool) {
+	c.change(func() { closed = c.peer.ended })
+	return closed
+}
+
 // HungUp reports whether the next read would return io.EOF.
 func (c *conn) HungUp() (hungUp bool) {
 	c.change(func() { hungUp = c.peer.ended && c.unread.Len() == 0 })

@@ -8,6 +8,9 @@ import (
 )
 
 // Attempt describes a batch that its client numbers and resends itself, as limitd proxy does.
+//
+// Only that client knows whether anybody still waits for the answers. So a node that has had to wait for
+// a leader does not pass the batch on, but asks for a new copy.
 type Attempt struct {
 	// Deprecated: it has no effect. Use Limiter.Stage for batches that should share a round.
 	Followed bool
@@ -20,10 +23,28 @@ type Attempt struct {
 
 	Timeout time.Duration // shortens the request timeout, unless it is 0
 
+	// Link is the connection of the copy, or nil. Once the client has closed it, the copy is not forwarded.
+	// A leader that wakes from a hang finds such copies in its sockets.
+	Link interface{ PeerClosed() bool }
+
 	// Limiter.Do and Limiter.Wait set these.
 	Decided  bool // the leader has answered under this number, or without one has changed something: the answers are final
 	Retry    bool // the answers do not count: the client must send the batch again
 	Renumber bool // with Retry: nothing was charged, and the next copy needs a new number
+}
+
+// keepCopy is for how long a node may itself repeat an attempt. It is well below the timeout of any application.
+const keepCopy = 10 * time.Millisecond
+
+// outdated reports whether a copy that this node has had for some time must not be sent. a may be nil.
+func (s *Sender) outdated(a *Attempt, kept time.Duration) bool {
+	if a == nil || a.Number == 0 { // without a number, the client could not resend it
+		return false
+	}
+	if kept > keepCopy && !a.Last {
+		return true
+	}
+	return a.Link != nil && !s.node.Leading() && a.Link.PeerClosed()
 }
 
 // Resent reports whether the batch is a client's resend. a may be nil.

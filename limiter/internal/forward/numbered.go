@@ -3,6 +3,7 @@ package forward
 import (
 	"crypto/rand"
 	"sync"
+	"time"
 
 	"limitd/fsm"
 	"limitd/limiter/internal/call"
@@ -80,8 +81,12 @@ func (s *Sender) forwardOnce(c Client, calls []call.Call, deadline int64) (n int
 // deliver sends copies of a numbered batch until one is answered in whole, and reports whether that
 // happened. If not, the unanswered calls have the status of the last refusal.
 func (s *Sender) deliver(c Client, id *call.BatchID, calls []call.Call, retry *retries) bool {
-	for {
-		begun := s.clock.Now()
+	first := s.clock.Now()
+	for begun := first; ; begun = s.clock.Now() {
+		if s.outdated(c.Attempt, time.Duration(begun-first)) {
+			call.FailAll(calls, call.TryAgain)
+			return false
+		}
 		n, refused := s.sendCopy(c, id, calls, retry.deadline)
 		if n == len(calls) {
 			return true

@@ -1,0 +1,73 @@
+package proxy
+
+// A client whose timeout is shorter than a failover hangs up, and may send its call again on a new connection.
+// Nothing links the two batches, so both would be charged. The proxy therefore abandons the first: it sends no
+// further copy. One that is under way may still take effect, but a node does not keep it for the next leader;
+// see limiter.Attempt.
+
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"limitd/internal/base/socket"
+)
+
+var errAbandoned = errors.New("the client has hung up before its answer")
+
+// presence is what is known of the client of a late batch. Its times count from the start of the batch, and 0 is never.
+type presence struct {
+	since            time.Time
+	lastOpen, closed atomic.Int64 // ns: when the connection was last seen open, and first seen closed
+}
+
+func (p *presence) begin(now time.Time) {
+	p.since = now
+	p.lastOpen.Store(0)
+	p.closed.Store(0)
+}
+
+// lookAtClient is called by the session's alarm, first after timers.FirstLook.
+func (s *session) lookAtClient() {
+	age := int64(time.Since(s.presence.since))
+	if socket.PeerClosed(s.conn) {
+		s.presence.closed.CompareAndSwap(0, age)
+	} else {
+		s.presence.lastOpen.Store(age)
+	}
+}
+
+// gaveUp reports whether the client has waited for the batch, and then hung up. One that has closed its side
+// before the first look, as nc does, is taken to be still reading.
+func (s *session) gaveUp() bool {
+	if s.presence.lastOpen.Load() == 0 {
+		return false
+	}
+	s.lookAtClient()
+	return s.presence.closed.Load() != 0
+}
+
+// abandoned reports whether no further copy of the batch may be sent. A pipeline that has begun is finished,
+// because the rest may be the EXPIRE of an INCR. A client that turns replies off has no reason to stay.
+func (s *session) abandoned() bool { return !s.piped && !s.in.setsReplies && s.gaveUp() }
+
+// countIfGaveUp is called at the end of a delivery. To leave a command that waits is no sign of a short timeout.
+func (s *session) countIfGaveUp(d *delivery) {
+	if d.mayWait || s.in.setsReplies || !s.gaveUp() {
+		return
+	}
+	total := s.p.stats.gaveUp.Add(1)
+	s.p.logGaveUp.Do(func() {
+		s.p.cfg.Log.Warn("a client has hung up before its answer, and may be charged twice if it retries; turn its retries off, or raise its timeout above the proxy's",
+			"client", s.conn.RemoteAddr(),
+			"waited_at_least", time.Duration(s.presence.lastOpen.Load()).Round(time.Millisecond),
+			"waited_at_most", time.Duration(s.presence.closed.Load()).Round(time.Millisecond),
+			"proxy_timeout", s.p.cfg.Timeout, "total", total)
+	})
+}
+
+// refuseAbandoned writes errors, in case the client has closed only its own direction.
+func (s *session) refuseAbandoned() {
+	s.refuse(s.doubt, "INDOUBT "+errAbandoned.Error()+"; perhaps charged, do not retry blindly")
+	s.refuseRest("BUSY " + errAbandoned.Error() + "; not charged")
+}
