@@ -8,6 +8,10 @@ import (
 
 // Redis refuses a transaction that it cannot run while it queues the commands. limitd knows only at EXEC,
 // and phpredis 5 ignores an error there: it waits for the array, or in a pipeline returns an empty one.
+//
+// An overload closes the connection too, although phpredis 5 may then need a new connect(). No reply avoids that
+// safely: a null array means that WATCH failed, which clients retry at once, and an array of errors means that
+// the transaction ran.
 
 // exposeFailedExec makes such a client notice an outage's error at out[start:], and returns where that then begins.
 // After a lone EXEC, the connection closes. In a pipeline, the error replaces the last QUEUED.

@@ -20,21 +20,25 @@ type libraryDriver interface {
 	Ask(name, operation, key string) string
 }
 
+func buildGoDriver(t *testing.T) string {
+	goDriver := filepath.Join(t.TempDir(), "driver")
+	if out, err := exec.Command("go", "-C", "go", "build", "-o", goDriver).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return goDriver
+}
+
 // Unmodified libraries answer on a follower as on Redis, and keep their counts and loaded
 // scripts when the leader is killed.
 func TestLibrariesAnswerAsOnRedis(t *testing.T) {
-	goDriver := filepath.Join(t.TempDir(), "driver")
 	programs := [][]string{
 		{nodeWithLibraries(t), "node/libraries.mjs"}, {framework.NeedPython(t), "python_limits.py"},
-		{testenv.Program(t, "ruby"), "rack_attack.rb"}, {goDriver},
+		{testenv.Program(t, "ruby"), "rack_attack.rb"}, {buildGoDriver(t)},
 		{testenv.Program(t, "python3-limits"), "python_limits.py"}, {testenv.Program(t, "python3-limits"), "python_flask.py"},
 		{testenv.Program(t, "python3-frameworks"), "python_dramatiq.py"},
 		{testenv.Program(t, "python3-frameworks"), "python_django.py"},
 		{testenv.Program(t, "python3-frameworks"), "python_fastapi.py"},
 		framework.JavaProgram(t, "../jvm/drivers", "Libraries"),
-	}
-	if out, err := exec.Command("go", "-C", "go", "build", "-o", goDriver).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
 	}
 	reference := launchRedis(t)
 	c := framework.NewCluster(t, 3, framework.PatientLimits)

@@ -101,6 +101,24 @@ func TestPHPRedisTransactionFailsAtOnce(t *testing.T) {
 	})
 }
 
+// After a failed EXEC, phpredis 5 may give up on its connection for good. The manual says to call connect() again.
+func TestPHPRedisConnectsAgain(t *testing.T) {
+	inEachOutage(t, "", func(t *testing.T, o outage) {
+		d := framework.StartDriver(t, testenv.Program(t, "php"), "phpredis_outage.php")
+		ask := func(operation string) string { return d.Ask("multi", operation, framework.PortOf(o.addrs[0])) }
+		ask("queue")
+		o.begin()
+		t.Log("exec:", ask("exec"))
+		o.end()
+		other := framework.Dial(t, o.addrs[0])
+		framework.Eventually(t, 10*time.Second, "the store", func() bool { return other.Incr(t.Context(), "k").Err() == nil })
+		t.Log("without connect():", ask("get"))
+		if got := ask("reconnect"); got != "false" {
+			t.Errorf("GET after connect(): %s", got)
+		}
+	})
+}
+
 func TestRateLimitRedisStartsInAnOutage(t *testing.T) {
 	nodeWithLibraries(t)
 	framework.NeedNodeJS(t, "e2e/clients/node")

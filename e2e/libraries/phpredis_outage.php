@@ -1,5 +1,6 @@
 <?php
 // A driver for phpredis's transactions. "queue PORT" connects and queues two commands, and "exec PORT" runs them.
+// "get PORT" uses the same object again, and "reconnect PORT" calls its connect() first.
 declare(strict_types=1);
 
 echo "multi pipeline pipeline+multi\n";
@@ -17,6 +18,13 @@ while ($line = fgets(STDIN)) {
             $redis->incr('php');
             $redis->expire('php', 600);
             echo "queued\n";
+            continue;
+        }
+        if ($operation === 'reconnect') {
+            $connections["$name $port"]->connect('127.0.0.1', (int) $port, 10, null, 0, 10);
+        }
+        if ($operation !== 'exec') {
+            echo json_encode($connections["$name $port"]->get('absent')), "\n";
             continue;
         }
         foreach ($modes as $_) {

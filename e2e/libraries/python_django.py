@@ -5,12 +5,14 @@ from django.conf import settings
 from django.test import RequestFactory
 from django_ratelimit.core import get_usage
 
+from driver import serve
+
 settings.configure(CACHES={
     "default": {"BACKEND": "django.core.cache.backends.redis.RedisCache", "LOCATION": f"redis://127.0.0.1:{sys.argv[1]}"},
 })
 
 
-def run(operation: str, key: str) -> str:
+def run(_name: str, operation: str, key: str) -> str:
     if operation not in ("hit", "peek"):
         return "-"
     request = RequestFactory().get("/", headers={"key": key})
@@ -19,6 +21,4 @@ def run(operation: str, key: str) -> str:
     return f"{'deny' if usage['should_limit'] else 'allow'} {usage['count']}"
 
 
-print("django-ratelimit", flush=True)
-for line in sys.stdin:
-    print(run(*line.split()[1:]), flush=True)
+serve(["django-ratelimit"], run)

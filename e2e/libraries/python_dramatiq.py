@@ -6,6 +6,8 @@ from functools import partial
 from dramatiq.rate_limits import BucketRateLimiter, ConcurrentRateLimiter, WindowRateLimiter
 from dramatiq.rate_limits.backends import RedisBackend
 
+from driver import serve
+
 DAY_MS = 86_400_000
 backend = RedisBackend(url=f"redis://127.0.0.1:{sys.argv[1]}")
 limiters = {
@@ -30,6 +32,4 @@ def run(name: str, operation: str, key: str) -> str:
     return "allow"
 
 
-print(*limiters, flush=True)
-for line in sys.stdin:
-    print(run(*line.split()), flush=True)
+serve(limiters, run)

@@ -3,6 +3,8 @@ import sys
 
 from limits import __version__, parse, storage, strategies
 
+from driver import serve
+
 LIMIT = parse("3/day")
 store = storage.RedisStorage(f"redis://127.0.0.1:{sys.argv[1]}")
 limiters = {f"limits,{__version__},{name}": strategy(store) for name, strategy in strategies.STRATEGIES.items()}
@@ -17,6 +19,4 @@ def run(name: str, operation: str, key: str) -> object:
     return store.reset() if operation == "reset" else "-"
 
 
-print(*limiters, flush=True)
-for line in sys.stdin:
-    print(run(*line.split()), flush=True)
+serve(limiters, run)

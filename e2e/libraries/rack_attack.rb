@@ -6,6 +6,8 @@ require 'rack/attack'
 
 url = "redis://127.0.0.1:#{ARGV[0]}"
 stores = { 'rack-attack' => Redis.new(url: url), 'rack-attack,rails' => ActiveSupport::Cache::RedisCacheStore.new(url: url) }
+# A second argument is the manual's line, whose store is then the only one.
+stores = { 'rack-attack' => eval(ARGV[1]) } if ARGV[1]
 # Windows count from 1970, so a long one does not end during a test.
 Rack::Attack.throttle('test', limit: 3, period: 1_000_000_000) { |request| request.env['HTTP_KEY'] }
 app = Rack::Attack.new(->(_) { [200, {}, []] })
@@ -25,4 +27,6 @@ $stdin.each_line do |line|
   else
     puts '-'
   end
+rescue Redis::BaseError => e
+  puts "error #{e.inspect}"
 end

@@ -115,6 +115,36 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 	}
 }
 
+func TestLibrariesSpringCloudGatewayFailsOpen(t *testing.T) {
+	program := framework.JavaProgram(t, "../jvm/gateway", "gateway.Gateway")
+	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(app.Close)
+	withoutAQuorum(t, func(t *testing.T, _ string, o outage) {
+		site := startSpring(t, program, "app="+app.URL, "spring.data.redis.host=127.0.0.1",
+			"spring.data.redis.port="+framework.PortOf(o.addrs[0]), "spring.data.redis.timeout=3s")
+		checked := func() bool {
+			res, err := http.Get(site + "/api/a?user=ann")
+			if err != nil {
+				t.Fatal(err)
+			}
+			res.Body.Close()
+			if res.StatusCode != http.StatusOK {
+				t.Fatalf("got %s", res.Status)
+			}
+			return res.Header.Get("X-RateLimit-Remaining") != "-1"
+		}
+		framework.Eventually(t, time.Minute, "a checked request", checked)
+		o.begin()
+		began := time.Now()
+		if checked() {
+			t.Error("a request in the outage is not marked as unchecked")
+		}
+		t.Log("admitted in", time.Since(began))
+		o.end()
+		framework.Eventually(t, time.Minute, "a checked request after the outage", checked)
+	})
+}
+
 func TestLibrariesSpringExample(t *testing.T) {
 	program := framework.JavaProgram(t, "../../examples/spring", "example.Login")
 	c := framework.StartPatientCluster(t, 1)

@@ -4,7 +4,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"log"
 	"maps"
 	"os"
 	"slices"
@@ -27,7 +26,7 @@ type library struct {
 
 func must[T any](v T, err error) T {
 	if err != nil {
-		log.Fatal(err)
+		panic(err)
 	}
 	return v
 }
@@ -63,13 +62,23 @@ func main() {
 		if _, err := fmt.Scanln(&name, &operation, &key); err != nil {
 			return
 		}
-		if n, ok := map[string]int{"hit": 1, "peek": 0, "refund": -1}[operation]; ok {
-			allowed, remaining := all[name].take(key, n)
-			fmt.Println(map[bool]string{true: "allow", false: "deny"}[allowed], remaining)
-		} else if all[name].reset != nil {
-			fmt.Println(all[name].reset(key))
-		} else {
-			fmt.Println("-")
+		all[name].answer(operation, key)
+	}
+}
+
+// answer runs an operation, and prints its result or its error.
+func (l library) answer(operation, key string) {
+	defer func() {
+		if err := recover(); err != nil {
+			fmt.Println("error", err)
 		}
+	}()
+	if n, ok := map[string]int{"hit": 1, "peek": 0, "refund": -1}[operation]; ok {
+		allowed, remaining := l.take(key, n)
+		fmt.Println(map[bool]string{true: "allow", false: "deny"}[allowed], remaining)
+	} else if l.reset != nil {
+		fmt.Println(l.reset(key))
+	} else {
+		fmt.Println("-")
 	}
 }

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import fastifyLimit from '@fastify/rate-limit';
 import { ThrottlerStorageRedisService } from '@nest-lab/throttler-storage-redis';
@@ -65,7 +66,8 @@ const asynchronous = new (untyped('async-ratelimiter'))({ db: redis, max, durati
 /** @param {{remaining: number, limited?: boolean}} r */
 const byRemaining = (r) => verdict(!(r.limited ?? r.remaining === 0), r.remaining);
 
-await serve({
+/** @type {Record<string, Operations>} */
+const libraries = {
   'rate-limit-redis': await onExpress(),
   '@fastify/rate-limit': await onFastify(),
   'rate-limiter-flexible': onFlexible(flexible.RateLimiterRedis),
@@ -84,4 +86,12 @@ await serve({
     peek: (key) => gcra.peek({ key }).then(byRemaining),
     reset: (key) => gcra.reset({ key }),
   },
-});
+};
+// ioredis queues a call to a dead Redis for up to 42 s. A second argument bounds that wait, in milliseconds.
+if (process.argv[3]) {
+  for (const operations of Object.values(libraries)) {
+    const { hit } = operations;
+    operations.hit = (key) => Promise.race([hit(key), sleep(Number(process.argv[3]), 'waits')]);
+  }
+}
+await serve(libraries);
