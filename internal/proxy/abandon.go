@@ -6,7 +6,10 @@ package proxy
 // see limiter.Attempt.
 
 import (
+	"bytes"
 	"errors"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -37,7 +40,7 @@ func (s *session) lookAtClient() {
 	}
 }
 
-// gaveUp reports whether the client has waited for the batch, and then hung up. One that has closed its side
+// gaveUp looks again, and reports whether the client has waited for the batch, and then hung up. One that has closed its side
 // before the first look, as nc does, is taken to be still reading.
 func (s *session) gaveUp() bool {
 	if s.presence.lastOpen.Load() == 0 {
@@ -47,9 +50,29 @@ func (s *session) gaveUp() bool {
 	return s.presence.closed.Load() != 0
 }
 
-// abandoned reports whether no further copy of the batch may be sent. A pipeline that has begun is finished,
-// because the rest may be the EXPIRE of an INCR. A client that turns replies off has no reason to stay.
-func (s *session) abandoned() bool { return !s.piped && !s.in.setsReplies && s.gaveUp() }
+// abandoned reports whether no further copy of the batch may be sent, and may look at the client for that.
+func (s *session) abandoned() bool {
+	if s.partlyDecided { // the rest of the pipeline may be the EXPIRE of an INCR
+		return false
+	}
+	if s.in.setsReplies { // the client has no reason to stay
+		return false
+	}
+	return s.gaveUp() && !onlyFollowUps(s.in.batch())
+}
+
+// followUps finish an earlier call, and charge nothing more if they are repeated. Without them, a counter would
+// never expire, a lockout would stay, or a hold would be free.
+var followUps = strings.Fields("expire pexpire expireat pexpireat del unlink hdel srem zrem rl.reset rl.commit rl.cancel rl.renew")
+
+func onlyFollowUps(commands []byte) bool {
+	for args := range eachCommand(commands) {
+		if !slices.ContainsFunc(followUps, func(name string) bool { return bytes.EqualFold(args[0], []byte(name)) }) {
+			return false
+		}
+	}
+	return true
+}
 
 // countIfGaveUp is called at the end of a delivery. To leave a command that waits is no sign of a short timeout.
 func (s *session) countIfGaveUp(d *delivery) {
@@ -66,8 +89,8 @@ func (s *session) countIfGaveUp(d *delivery) {
 	})
 }
 
-// refuseAbandoned writes errors, in case the client has closed only its own direction.
+// refuseAbandoned counts the commands as failed. It writes errors, in case the client has closed only its own direction.
 func (s *session) refuseAbandoned() {
-	s.refuse(s.doubt, "INDOUBT "+errAbandoned.Error()+"; perhaps charged, do not retry blindly")
-	s.refuseRest("BUSY " + errAbandoned.Error() + "; not charged")
+	s.p.stats.inDoubt.Add(s.refuse(s.doubt, "INDOUBT "+errAbandoned.Error()+"; perhaps charged, do not retry blindly"))
+	s.p.stats.unsent.Add(s.refuseRest("BUSY " + errAbandoned.Error() + "; not charged"))
 }

@@ -42,7 +42,7 @@ func TestClientThatRetriesIsChargedOnce(t *testing.T) {
 				r.dial(r.addr).do("INCR k", ":1")
 				r.expectCount(":1")
 				wantBetween(t, "clients that gave up", r.proxy.stats.gaveUp.Load(), 3, 3)
-				wantBetween(t, "failed commands", r.proxy.stats.unsent.Load()+r.proxy.stats.inDoubt.Load(), 0, 0)
+				wantBetween(t, "failed commands", r.proxy.stats.unsent.Load()+r.proxy.stats.inDoubt.Load(), 3, 3)
 			})
 			if text := log.String(); strings.Count(text, "waited_at_least=") != 1 || strings.Contains(text, "ERROR") {
 				t.Errorf("want one warning and no error:\n%s", text)
@@ -171,6 +171,29 @@ func TestNodeDoesNotForwardFromAClosedLink(t *testing.T) {
 				c.Close()
 			}
 			r.expectCount(tc.count)
+		}
+	})
+}
+
+func TestCallBehindALoginIsAbandoned(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		r.Down.Store(true)
+		r.giveUp("HELLO 2", "INCR k")
+		r.Down.Store(false)
+		r.expectCount(":0")
+	})
+}
+
+func TestFollowUpIsNotAbandoned(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		for _, command := range []string{"EXPIRE k 1", "del k"} {
+			r.dial(r.addr).do("INCR k", ":1")
+			r.Down.Store(true)
+			r.giveUp(command)
+			r.Down.Store(false)
+			time.Sleep(time.Second)
+			r.Advance(2 * time.Second)
+			r.expectCount(":0")
 		}
 	})
 }

@@ -54,6 +54,8 @@ type session struct {
 	begun      bool         // a batch has been answered
 	piped      bool         // the last replies were written while more of the client's pipeline was there
 
+	partlyDecided bool // piped, and a leader has decided some of that pipeline's writes
+
 	home      atomic.Pointer[watch.Node] // has answered the last batch
 	trying    atomic.Pointer[watch.Node] // has got the latest copy
 	own       private
@@ -172,6 +174,7 @@ func (s *session) answerBatch() error {
 	s.keepState(r)
 	s.releasePrivate()
 	s.piped = len(s.in.buf) > r.Taken || s.in.filled
+	s.partlyDecided = s.piped && (s.partlyDecided || r.Outcome == link.Decided)
 	s.in.drop(r.Taken)
 	s.begun = true
 	s.wholeBy = time.Time{}

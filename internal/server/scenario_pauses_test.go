@@ -157,22 +157,26 @@ func TestScenarioTimeNeverGoesBack(t *testing.T) {
 }
 
 func TestScenarioFailoverDoesNotLoseTheTimeOfASync(t *testing.T) {
-	simulateCluster(t, 3, func(sc *scenario) {
-		for _, n := range sc.nodes {
-			n.process.SlowDisk(50*time.Millisecond, 0)
-		}
-		old, followers := sc.roles()
-		old.must("INCR", "k")
-		before := old.status().WallOffset
-		for _, n := range followers { // they forget their floors, so only their samples tell the time
-			n.terminate()
-		}
-		old.kill()
-		sc.start(followers...)
-		time.Sleep(time.Second)
-		next, _ := sc.roles()
-		sc.expectWithin("the lost time", time.Duration(before-next.status().WallOffset), 2*time.Millisecond)
-	})
+	for _, restarts := range []int{0, 2} {
+		t.Run(fmt.Sprint(restarts, " restarts"), func(t *testing.T) {
+			simulateCluster(t, 3, func(sc *scenario) {
+				for _, n := range sc.nodes {
+					n.process.SlowDisk(50*time.Millisecond, 0)
+				}
+				old, followers := sc.roles()
+				old.must("INCR", "k")
+				before := old.status().WallOffset
+				for _, n := range followers[:restarts] { // they forget their floors, so only their samples tell the time
+					n.terminate()
+				}
+				old.kill()
+				sc.start(followers[:restarts]...)
+				time.Sleep(time.Second)
+				next, _ := sc.roles()
+				sc.expectWithin("the lost time", time.Duration(before-next.status().WallOffset), 2*time.Millisecond)
+			})
+		})
+	}
 }
 
 // P8 allows a read below an early answer only because that write is lost, and WAIT must then say so.
