@@ -93,7 +93,7 @@ func (c *client) gatherRequest(q *link.Request, inGroup bool) {
 		Slot: q.Slot, Number: q.Number, Length: len(q.Commands), Again: q.Flags&link.Again != 0, Last: q.Flags&link.Last != 0,
 		Timeout: q.Timeout(),
 	}}
-	if c.sharing != nil { // on other links, the proxy closes its direction to end a wait
+	if c.sharing != nil && c.sharing.abandons { // on other links, the proxy closes its direction to end a wait
 		c.proxied.attempt.Link = c.sharing
 	}
 	if q.Flags&link.StandIn != 0 {
@@ -132,6 +132,9 @@ func (c *client) finishRequest() {
 	c.updateGuest(reply.Login)
 
 	s := c.s
+	if a := &c.proxied.attempt; a.Retry && a.Returned {
+		s.out = append(s.out[:0], link.Returned...)
+	}
 	reply.Replies = s.out
 	head := reply.AppendHead(s.literals[:0])
 	s.out = append(slices.Insert(s.out, 0, head...), "\r\n"...)

@@ -165,7 +165,7 @@ func TestNodeDoesNotForwardFromAClosedLink(t *testing.T) {
 			count  string
 		}{{true, ":0"}, {false, ":1"}} {
 			c := r.dial(r.nodes[1].direct)
-			c.do("RL.LINK 3 0123456789abcdef  ", "*")
+			c.do("RL.LINK 4 0123456789abcdef  ", "*")
 			c.Write(request)
 			if tc.closed {
 				c.Close()
@@ -195,5 +195,17 @@ func TestFollowUpIsNotAbandoned(t *testing.T) {
 			r.Advance(2 * time.Second)
 			r.expectCount(":0")
 		}
+	})
+}
+
+// An idle proxy turns to the follower long before it gives up the silent leader.
+func TestReturnedBatchGoesToTheSameNode(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		r.idle()
+		r.nodes[0].silent.Store(true)
+		r.LostReplies.Store(8) // the follower's own repeats outlast 10 ms
+		copies := growth(&r.nodes[1].batches, func() { c.takes("INCR k", ":1", 0, 100*ms) })
+		wantBetween(t, "copies", copies, 2, 2)
 	})
 }

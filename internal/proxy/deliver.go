@@ -17,6 +17,9 @@ import (
 // maxWaits bounds how often a command's own wait postpones the deadline, in case it always fails slowly.
 const maxWaits = 8
 
+// maxReturns bounds the copies in a row for a node that returns them, in case it cannot reach the leader that it knows.
+const maxReturns = 8
+
 var (
 	errRelay     = errors.New("the connection must be relayed")
 	errUndecided = errors.New("no leader has decided the batch")
@@ -98,6 +101,10 @@ func (s *session) deliver() error {
 		if err == nil {
 			err = s.attempt(&d, v, to, last)
 		}
+		// That node has later news than the view, which may still name a leader that hangs.
+		for i := 0; i < maxReturns && s.returned(err) && time.Now().Before(s.endOfPatience(&d)); i++ {
+			err = s.attempt(&d, v, to, last)
+		}
 		if errors.Is(err, errAbandoned) {
 			return err
 		}
@@ -148,6 +155,11 @@ func (s *session) worthRepeating(d *delivery) (worth bool) {
 		worth, rest = bytes.HasPrefix(reply.Raw, []byte("-CLUSTERDOWN ")), rest[n:]
 	}
 	return worth
+}
+
+// returned reports whether the node of a failed attempt has asked for the next copy.
+func (s *session) returned(err error) bool {
+	return (err == errUndecided || err == errInDoubt) && string(s.reply.Replies) == link.Returned
 }
 
 // isFinal reports whether it is of no use to try another node.

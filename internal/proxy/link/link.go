@@ -158,6 +158,10 @@ const (
 	outcomes
 )
 
+// Returned takes the place of the replies of an Undecided or InDoubt batch, if the node has waited for a leader
+// and now knows one.
+const Returned = "RETURNED"
+
 // Waiting precedes the reply to a batch that may take long by its nature, such as a call with WAIT.
 const Waiting = "+WAITING\r\n"
 

@@ -17,8 +17,10 @@ import (
 const Probe = "*1\r\n$8\r\nRL.PROBE\r\n"
 
 const (
-	// Version is the newest version of the protocol. It adds [Gauges], [Traits], [SayBusy] and [StandIn] to FirstLinked.
-	Version = 3
+	// Version is the newest version of the protocol. Version 3 adds [Gauges], [Traits], [SayBusy] and [StandIn] to FirstLinked.
+	Version = 4
+	// FirstAbandoning is the first version that has [Returned].
+	FirstAbandoning = 4
 	// FirstLinked is the first version that has RL.LINK.
 	FirstLinked = 2
 )

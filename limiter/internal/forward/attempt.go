@@ -8,9 +8,6 @@ import (
 )
 
 // Attempt describes a batch that its client numbers and resends itself, as limitd proxy does.
-//
-// Only that client knows whether anybody still waits for the answers. So a node that has had to wait for
-// a leader does not pass the batch on, but asks for a new copy.
 type Attempt struct {
 	// Deprecated: it has no effect. Use Limiter.Stage for batches that should share a round.
 	Followed bool
@@ -23,13 +20,15 @@ type Attempt struct {
 
 	Timeout time.Duration // shortens the request timeout, unless it is 0
 
-	// Link is the connection of the copy, or nil. Once the client has closed it, the copy is not forwarded.
-	// A leader that wakes from a hang finds such copies in its sockets.
+	// Link is the connection of a client that may abandon its batches, or nil. A node that has had to wait for a
+	// leader returns such a batch, because only the client knows whether it is still wanted. Nor does it forward
+	// one from a closed link, as a former leader finds them when it wakes from a hang.
 	Link interface{ PeerClosed() bool }
 
 	// Limiter.Do and Limiter.Wait set these.
 	Decided  bool // the leader has answered under this number, or without one has changed something: the answers are final
 	Retry    bool // the answers do not count: the client must send the batch again
+	Returned bool // with Retry: this node now knows a leader, and should get the next copy
 	Renumber bool // with Retry: nothing was charged, and the next copy needs a new number
 }
 
@@ -38,13 +37,13 @@ const keepCopy = 10 * time.Millisecond
 
 // outdated reports whether a copy that this node has had for some time must not be sent. a may be nil.
 func (s *Sender) outdated(a *Attempt, kept time.Duration) bool {
-	if a == nil || a.Number == 0 { // without a number, the client could not resend it
+	if a == nil || a.Link == nil || a.Number == 0 { // without a number, the client could not resend it
 		return false
 	}
 	if kept > keepCopy && !a.Last {
 		return true
 	}
-	return a.Link != nil && !s.node.Leading() && a.Link.PeerClosed()
+	return !s.node.Leading() && a.Link.PeerClosed()
 }
 
 // Resent reports whether the batch is a client's resend. a may be nil.

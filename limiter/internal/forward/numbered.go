@@ -84,6 +84,7 @@ func (s *Sender) deliver(c Client, id *call.BatchID, calls []call.Call, retry *r
 	first := s.clock.Now()
 	for begun := first; ; begun = s.clock.Now() {
 		if s.outdated(c.Attempt, time.Duration(begun-first)) {
+			c.Attempt.Returned = true
 			call.FailAll(calls, call.TryAgain)
 			return false
 		}
