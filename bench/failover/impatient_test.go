@@ -20,6 +20,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/timing"
 )
 
 // impatientRate is the calls a second of each client with a short timeout.
@@ -176,6 +177,10 @@ func (r *rig) runImpatient(sums map[string]harm) {
 			p := periods[i]
 			if p.fault == "hang" && c.Due > p.struck && c.Count > 1 && !r.previous {
 				r.t.Errorf("%s: a call from %.0f to %.0f ms after the hang is charged %d times", client, c.Due-p.struck, c.Ended-p.struck, c.Count)
+			}
+			if p.fault != "hang" && (c.Error != "" || c.Count > 1) {
+				span := timing.Span{Began: time.UnixMilli(int64(c.Due)), Took: time.Duration(c.Ended-c.Due) * time.Millisecond}
+				r.t.Logf("%s: a call %.0f ms into the %s was late; the machine stalled for %v", client, c.Due-p.from, p.fault, timing.Machine().Longest(span))
 			}
 			sum := sums[p.fault+", "+client]
 			sum.calls++

@@ -58,12 +58,13 @@ func (s *session) abandoned() bool {
 	if s.in.setsReplies { // the client has no reason to stay
 		return false
 	}
-	return s.gaveUp() && !onlyFollowUps(s.in.batch())
+	hasQueued := len(s.state.queue) > 0 // EXEC would run more than this batch
+	return s.gaveUp() && (hasQueued || !onlyFollowUps(s.in.batch()))
 }
 
 // followUps finish an earlier call, and charge nothing more if they are repeated. Without them, a counter would
-// never expire, a lockout would stay, or a hold would be free.
-var followUps = strings.Fields("expire pexpire expireat pexpireat del unlink hdel srem zrem rl.reset rl.commit rl.cancel rl.renew")
+// never expire, a lockout would stay, or a hold would be free. They may be in a transaction.
+var followUps = strings.Fields("multi exec expire pexpire expireat pexpireat del unlink hdel srem zrem rl.reset rl.commit rl.cancel rl.renew")
 
 func onlyFollowUps(commands []byte) bool {
 	for args := range eachCommand(commands) {

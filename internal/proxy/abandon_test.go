@@ -61,6 +61,8 @@ func TestClientGivesUpBehindUnreadCommands(t *testing.T) {
 		c.closeWrite()
 		r.fate.Store(nil)
 		c.expect("-INDOUBT", "-BUSY", "EOF")
+		wantBetween(t, "perhaps charged", r.proxy.stats.inDoubt.Load(), 1, 1)
+		wantBetween(t, "not charged", r.proxy.stats.unsent.Load(), 1, 1)
 		r.expectCount(":0")
 	})
 }
@@ -186,10 +188,10 @@ func TestCallBehindALoginIsAbandoned(t *testing.T) {
 
 func TestFollowUpIsNotAbandoned(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
-		for _, command := range []string{"EXPIRE k 1", "del k"} {
+		for _, command := range []string{"EXPIRE k 1", "del k", "MULTI,DEL k,EXEC"} {
 			r.dial(r.addr).do("INCR k", ":1")
 			r.Down.Store(true)
-			r.giveUp(command)
+			r.giveUp(strings.Split(command, ",")...)
 			r.Down.Store(false)
 			time.Sleep(time.Second)
 			r.Advance(2 * time.Second)
@@ -207,5 +209,19 @@ func TestReturnedBatchGoesToTheSameNode(t *testing.T) {
 		r.LostReplies.Store(8) // the follower's own repeats outlast 10 ms
 		copies := growth(&r.nodes[1].batches, func() { c.takes("INCR k", ":1", 0, 100*ms) })
 		wantBetween(t, "copies", copies, 2, 2)
+	})
+}
+
+func TestExecOfQueuedChargesIsAbandoned(t *testing.T) {
+	simulate(t, nil, func(t *testing.T, r *rig) {
+		c := r.dial(r.addr)
+		c.do("MULTI", "+OK")
+		c.do("INCR k", "+QUEUED")
+		r.Down.Store(true)
+		c.send("EXEC")
+		time.Sleep(100 * ms)
+		c.Close()
+		r.Down.Store(false)
+		r.expectCount(":0")
 	})
 }

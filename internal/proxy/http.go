@@ -90,7 +90,7 @@ func (p *Proxy) Metrics() prometheus.Collector {
 	counter("moves_total", "Sessions that have moved to another node.", nil, &p.stats.moves)
 	counter("refused_clients_total", "Connections that were refused at --max-clients.", nil, &p.stats.refused)
 	counter("impatient_clients_total", "Clients that hung up while they waited for an answer. If they retry, a call can be charged twice.", nil, &p.stats.gaveUp)
-	const failed = "Commands that the proxy has failed because no node answered. The label is perhaps or no."
+	const failed = "Commands that the proxy has failed because no node answered before its timeout or the client's. The label is perhaps or no."
 	counter("failed_commands_total", failed, prometheus.Labels{"charged": "perhaps"}, &p.stats.inDoubt)
 	counter("failed_commands_total", failed, prometheus.Labels{"charged": "no"}, &p.stats.unsent)
 	return r
