@@ -22,9 +22,13 @@ var errAbandoned = errors.New("the client has hung up before its answer")
 type presence struct {
 	since            time.Time
 	lastOpen, closed atomic.Int64 // ns: when the connection was last seen open, and first seen closed
+	left             bool         // it has given up on this batch or an earlier one, and was counted
 }
 
 func (p *presence) begin(now time.Time) {
+	if p.left { // its further commands were waiting behind that batch
+		return
+	}
 	p.since = now
 	p.lastOpen.Store(0)
 	p.closed.Store(0)
@@ -58,28 +62,41 @@ func (s *session) abandoned() bool {
 	if s.in.setsReplies { // the client has no reason to stay
 		return false
 	}
-	hasQueued := len(s.state.queue) > 0 // EXEC would run more than this batch
-	return s.gaveUp() && (hasQueued || !onlyFollowUps(s.in.batch()))
+	if !s.gaveUp() {
+		return false
+	}
+	if len(s.state.queue) > 0 { // EXEC would run more than this batch
+		return true
+	}
+	return !onlyFollowUps(s.in.batch())
 }
 
 // followUps finish an earlier call, and charge nothing more if they are repeated. Without them, a counter would
-// never expire, a lockout would stay, or a hold would be free. They may be in a transaction.
-var followUps = strings.Fields("multi exec expire pexpire expireat pexpireat del unlink hdel srem zrem rl.reset rl.commit rl.cancel rl.renew")
+// never expire, a lockout would stay, or a hold would be free. Libraries send some other commands along with them.
+var (
+	followUps  = strings.Fields("expire pexpire expireat pexpireat del unlink hdel srem zrem rl.reset rl.commit rl.cancel rl.renew")
+	companions = strings.Fields("multi exec select get mget hget hgetall exists ttl pttl scard zcard")
+)
 
-func onlyFollowUps(commands []byte) bool {
+// onlyFollowUps reports whether a batch has a follow-up, and nothing that could be charged.
+func onlyFollowUps(commands []byte) (found bool) {
 	for args := range eachCommand(commands) {
-		if !slices.ContainsFunc(followUps, func(name string) bool { return bytes.EqualFold(args[0], []byte(name)) }) {
+		is := func(name string) bool { return bytes.EqualFold(args[0], []byte(name)) }
+		if slices.ContainsFunc(followUps, is) {
+			found = true
+		} else if !slices.ContainsFunc(companions, is) {
 			return false
 		}
 	}
-	return true
+	return found
 }
 
 // countIfGaveUp is called at the end of a delivery. To leave a command that waits is no sign of a short timeout.
 func (s *session) countIfGaveUp(d *delivery) {
-	if d.mayWait || s.in.setsReplies || !s.gaveUp() {
+	if d.mayWait || s.in.setsReplies || s.presence.left || !s.gaveUp() {
 		return
 	}
+	s.presence.left = true
 	total := s.p.stats.gaveUp.Add(1)
 	s.p.logGaveUp.Do(func() {
 		s.p.cfg.Log.Warn("a client has hung up before its answer, and may be charged twice if it retries; turn its retries off, or raise its timeout above the proxy's",

@@ -67,6 +67,25 @@ func TestClientGivesUpBehindUnreadCommands(t *testing.T) {
 	})
 }
 
+// The late call is answered, but by then its client has gone.
+func TestCallsBehindALateOneAreAbandoned(t *testing.T) {
+	for behind, count := range map[string]string{"INCR k,INCR k": ":2", "DEL k": ":0"} {
+		simulate(t, nil, func(t *testing.T, r *rig) {
+			c := r.dial(r.addr)
+			c.do("INCR k", ":1")
+			r.Disk.Lock()
+			c.send("INCR k")
+			time.Sleep(20 * ms)
+			c.send(strings.Split(behind, ",")...)
+			time.Sleep(80 * ms)
+			c.Close()
+			r.Disk.Unlock()
+			r.expectCount(count)
+			wantBetween(t, "clients that gave up", r.proxy.stats.gaveUp.Load(), 1, 1)
+		})
+	}
+}
+
 func TestGroupGoesOnWithoutMembersThatGaveUp(t *testing.T) {
 	simulate(t, func(cfg *Config, _ *resp.Config) { cfg.MaxShared = 1 }, func(t *testing.T, r *rig) {
 		r.Disk.Lock()
@@ -188,7 +207,7 @@ func TestCallBehindALoginIsAbandoned(t *testing.T) {
 
 func TestFollowUpIsNotAbandoned(t *testing.T) {
 	simulate(t, nil, func(t *testing.T, r *rig) {
-		for _, command := range []string{"EXPIRE k 1", "del k", "MULTI,DEL k,EXEC"} {
+		for _, command := range []string{"EXPIRE k 1", "del k", "EXPIRE k 1,TTL k", "MULTI,DEL k,EXEC"} {
 			r.dial(r.addr).do("INCR k", ":1")
 			r.Down.Store(true)
 			r.giveUp(strings.Split(command, ",")...)

@@ -7,8 +7,8 @@
 // The leader's record of the slot makes the batch take effect once; see limiter/internal/slot.
 //
 // Package watch says which nodes are up, and defines their states, outages, freezes and histories. Package
-// link has the protocol with the nodes, and package timers all durations. Only abandon.go, failure.go and scripts.go
-// interpret commands or replies.
+// link has the protocol with the nodes, and package timers all durations. Only abandon.go, failure.go, scripts.go
+// and session.worthRepeating interpret commands or replies.
 //
 // # The states of a batch
 //

@@ -28,7 +28,7 @@ type Attempt struct {
 	// Limiter.Do and Limiter.Wait set these.
 	Decided  bool // the leader has answered under this number, or without one has changed something: the answers are final
 	Retry    bool // the answers do not count: the client must send the batch again
-	Returned bool // with Retry: this node now knows a leader, and should get the next copy
+	Returned bool // with Retry: this node has not passed the batch on (see Link), and should get the next copy
 	Renumber bool // with Retry: nothing was charged, and the next copy needs a new number
 }
 
