@@ -57,6 +57,22 @@ func TestScenarioSilentLeader(t *testing.T) {
 	}
 }
 
+// Each hang is a false alarm, so the followers' timeouts end at their longest.
+func TestScenarioRecurringHangsStillCauseEarlyElections(t *testing.T) {
+	simulateCluster(t, 3, func(sc *scenario) {
+		for range 25 {
+			leader, followers := sc.roles()
+			resume, began := leader.process.Pause(), time.Now()
+			sc.await("a successor", func() bool {
+				return slices.ContainsFunc(followers, func(n *simNode) bool { return n.status().Role == "leader" })
+			})
+			sc.expectWithin("the election", time.Since(began), time.Duration(sc.config.Raft.Heartbeat))
+			resume()
+			time.Sleep(10 * time.Second) // a node may start one early election in that time
+		}
+	})
+}
+
 func TestScenarioLostMajorityIsReportedInTime(t *testing.T) {
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role+" survives", func(t *testing.T) {

@@ -42,7 +42,7 @@ type Detector struct {
 func NewDetector(e *env.Env, lead *replica.LeaderState, rl *lease.Lease, fo *Elections) *Detector {
 	return &Detector{
 		Env: e, replica: fo.replica, peers: fo.peers, lead: lead, lease: rl, failover: fo,
-		backoff: silenceBackoff{base: e.Cfg.SilenceTimeout}, pollNow: make(chan struct{}, 1),
+		backoff: silenceBackoff{base: e.Cfg.SilenceTimeout, heartbeat: e.Cfg.Heartbeat}, pollNow: make(chan struct{}, 1),
 	}
 }
 
