@@ -3,6 +3,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,9 +44,10 @@ type store struct {
 	t         *testing.T
 	lan       *netns.LAN
 	detection time.Duration
-	delay     time.Duration // of each packet that a server sends
-	copies    []*server     // the three that have the counts
-	entries   []string      // the hosts that the client is given
+	delay     time.Duration     // of each packet that a server sends
+	binaries  map[string]string // of the nodes of limitd that have another than the rest, by ID
+	copies    []*server         // the three that have the counts
+	entries   []string          // the hosts that the client is given
 
 	isPrimary func(*server) bool
 	healthy   func() bool             // all copies are up to date, and a failover is possible
@@ -116,6 +118,7 @@ const nodeAddrs = "a.test:6380,b.test:6380,c.test:6380"
 // startNodes starts three nodes of limitd with a command.
 func (s *store) startNodes(serve ...string) {
 	for _, id := range []string{"a", "b", "c"} {
+		serve := append([]string{cmp.Or(s.binaries[id], serve[0])}, serve[1:]...)
 		s.copies = append(s.copies, s.add(id, "6380", "pw", func(h *netns.Host) *framework.Process {
 			return h.Start(netns.PasswordEnv, slices.Concat(serve, []string{"--node", id, "--advertise", h.Name, "--peers", "a=a.test,b=b.test,c=c.test"})...)
 		}))

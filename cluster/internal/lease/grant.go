@@ -87,7 +87,7 @@ func (gs *grants) record(g grant, boot int64) {
 func (gs *grants) left(boot int64) grant {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
-	return grant{length: min(max(time.Duration(gs.end-boot), 0), 2*ExclusiveWait), floor: gs.floor}
+	return grant{length: min(max(time.Duration(gs.end-boot), 0), restartWait), floor: gs.floor}
 }
 
 // maxRunOn is the age from which a floor is not advanced, because the boot clock may have drifted or jumped.
