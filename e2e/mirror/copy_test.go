@@ -5,6 +5,7 @@ package mirror
 import (
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -101,4 +102,30 @@ func TestImportBringsNoDeletedKeyBack(t *testing.T) {
 	})
 	relayed.run(0, importQuotas)
 	framework.WantReply(t, s.cluster.Leader().Client, "[quota:2]", "KEYS", "quota:*")
+}
+
+// Calls arrive in both stores between the import's read and its write. The bucket's is within the report's tolerance.
+func TestImportCopiesARacedKeyAgain(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	limitd := s.cluster.Leader().Client
+	fill(t, s.redis.client, "quota:", 2, 5)
+	framework.WantReply(t, s.redis.client, "1", "HSET", "quota:bucket", "tokens", 100)
+	s.startProxy()
+	var races atomic.Int32
+	relayed := *s
+	relayed.nodes = framework.StartRelay(t, s.nodes, nil, func(sent string) {
+		if !strings.Contains(sent, "FENCE") || races.Add(1) > 2 {
+			return
+		}
+		for _, store := range []framework.Client{s.redis.client, limitd} {
+			store.IncrBy(t.Context(), "quota:1", 10)
+			store.HIncrBy(t.Context(), "quota:bucket", "tokens", -1)
+		}
+	})
+	if output := relayed.run(0, importQuotas+" --json"); !strings.Contains(output, `"matched": 3`) {
+		t.Errorf("each key must count once:\n%s", output)
+	}
+	framework.WantReply(t, limitd, "[25 5]", "MGET", "quota:1", "quota:2")
+	framework.WantReply(t, limitd, "98", "HGET", "quota:bucket", "tokens")
 }

@@ -18,7 +18,7 @@ func TestExactRefusesDoubtfulPatterns(t *testing.T) {
 	framework.WantReply(t, limitd, "OK", "MSET", "quota:other", 7, "lock:other", 7)
 	s.await(1, "no import from this address", "mirror status URL")
 	refusal := s.run(2, "mirror switch URL limitd --exact quota:* --exact lock:*")
-	for _, want := range []string{"only limitd has (2)", `matches --exact "lock:*"`, "add --exact '{quota:"} {
+	for _, want := range []string{"only limitd has (2)", "add --exact '{quota:"} {
 		if !strings.Contains(refusal, want) {
 			t.Errorf("%q lacks %q", refusal, want)
 		}
@@ -26,6 +26,17 @@ func TestExactRefusesDoubtfulPatterns(t *testing.T) {
 	s.run(2, "import redis URL --match lock:* --replace --prune")
 	framework.WantReply(t, limitd, "2", "EXISTS", "quota:other", "lock:other")
 	s.await(0, "1 deleted", "mirror switch URL limitd --exact quota:* --force")
+}
+
+func TestExactWarnsIfNobodyIsLockedOut(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	framework.WantReply(t, s.startProxy().client, "OK", "SET", "quota:ann", 1, "EX", 3600)
+	s.run(0, importQuotas)
+	s.await(0, "Nothing speaks against", status)
+	const finding = `no key in Redis matches --exact "lock:*"`
+	s.says(2, toLimitd+" --exact lock:* --exact lock:*", finding)
+	s.says(0, toLimitd+" --exact lock:* --exact quota:*", finding)
 }
 
 func TestExactCoversAQuietDatabase(t *testing.T) {

@@ -73,7 +73,8 @@ func (e exact) run(ctx context.Context) (redisimport.Report, error) {
 			return sum, fmt.Errorf("--exact cannot copy the key %.200q: %s", r.Reasons[0].Keys[0], r.Reasons[0].Reason)
 		}
 		if r.Kept > 0 {
-			return sum, fmt.Errorf("--exact would delete %d keys that Redis may have evicted or lost; import with --replace and switch without --exact, or %s", r.Kept, seeManual)
+			return sum, fmt.Errorf("--exact would delete %d keys that only limitd has; %s; if Redis may have lost them, import with --replace and switch without --exact",
+				r.Kept, redisimport.AcceptRedis)
 		}
 		e.keys[db] = r.Found
 		sum.Scanning += r.Scanning
@@ -98,8 +99,12 @@ func (e exact) check(ctx context.Context, report *Report) error {
 	if suspicious() {
 		report.object(NeedsForce, "--exact would delete the matching keys that only limitd has (%d); narrow the patterns if they belong to another application", r.Deleted)
 	}
+	unmatched := NeedsForce
+	if r.Matched > 0 { // so this is the right Redis, and perhaps nobody is locked out now
+		unmatched = Warning
+	}
 	for _, pattern := range r.Unmatched {
-		report.object(NeedsForce, "no key in Redis matches --exact %q", pattern)
+		report.object(unmatched, "no key in Redis matches --exact %q", pattern)
 	}
 	for pattern := range r.Missed {
 		report.object(NeedsForce, "Redisson keeps its counts in keys with the name in braces; add --exact '%s'", pattern)

@@ -22,9 +22,8 @@ const (
 	importAgain = "import with --replace, and if the difference returns, look for an instance that bypasses the proxies"
 	pruneThem   = "unless another application owns them, import with --replace --prune"
 	useExact    = "import with --replace, and if the difference returns, cover them with --exact"
-	keepLimitd  = "limitd has the better counts if Redis has lost them, and a switch without --exact keeps them; if they were reset, " + seeManual
-	chooseStore = "a forced switch to limitd keeps its values; to take those of Redis, " + seeManual
-	seeManual   = `see "After going back" in docs/mirror.md`
+	keepLimitd  = redisimport.AcceptRedis + "; if Redis has lost keys, limitd has the better counts, and a switch without --exact keeps them"
+	chooseStore = redisimport.AcceptRedis + "; otherwise a forced switch to limitd keeps its values"
 )
 
 // findings describes each lasting difference. While Redis answers, the advice depends on survey.trustsRedis.

@@ -2,6 +2,7 @@ package redisimport
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -74,6 +75,22 @@ func differ(r, l state) Difference {
 		return NoTTLInLimitd
 	}
 	return differInBoth(r, l)
+}
+
+// differStrictly is differ without a tolerance for values. A token bucket that is two calls ahead passes
+// differ while it is full, and fails it once it is nearly empty.
+func differStrictly(r, l state) Difference {
+	switch {
+	case (r.ttl - l.ttl).Abs() > sameExpiry:
+		return Unlike
+	case r.kind != l.kind:
+		return differ(r, l)
+	case r.kind == hashKind.name && r.length == l.length && maps.Equal(hashKind.elements(r.items), hashKind.elements(l.items)):
+		return ""
+	case r.length == l.length && slices.Equal(r.items, l.items):
+		return ""
+	}
+	return Unlike
 }
 
 // differInBoth weighs the values and the TTLs of a key that both stores have.

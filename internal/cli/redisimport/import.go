@@ -109,6 +109,7 @@ type run struct {
 	unused  []string        // the patterns that have not matched yet
 	found   map[string]bool // the matching keys so far, because SCAN can repeat one; false if it has expired
 
+	written []string   // from the present node, for recopy; it shares its strings with found
 	storing []*entry   // the batch that limitd is taking, if any
 	stored  chan error // its result
 }
@@ -146,6 +147,9 @@ func (r *run) importAll(ctx context.Context) error {
 		readers = append(readers, from)
 		err := r.importNode(ctx, from)
 		if err := cmp.Or(r.finishStore(), err); err != nil {
+			return err
+		}
+		if err := r.recopy(ctx, from); err != nil {
 			return err
 		}
 	}
@@ -267,7 +271,7 @@ func (r *run) importKeys(ctx context.Context, from *reader, keys []string) error
 		return sourceError(from.addr, err)
 	}
 	if r.Protect && !r.KeysOnly {
-		if err := (Pair{from, r.to}).skipBetter(ctx, entries); err != nil {
+		if err := (Pair{from: from, to: r.to}).skipBetter(ctx, entries); err != nil {
 			return err
 		}
 	}
@@ -308,6 +312,9 @@ func (r *run) finishStore() error {
 		return err
 	}
 	r.report.add(entries)
+	if r.recopies() {
+		r.written = append(r.written, pendingKeys(entries)...)
+	}
 	for _, e := range entries {
 		r.found[e.key] = e.outcome != expired
 	}

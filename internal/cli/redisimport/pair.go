@@ -17,14 +17,18 @@ const maxCompared = 1000
 
 // Pair is the same database in Redis and in limitd, while a mirror writes to both.
 type Pair struct {
-	from *reader
-	to   *target
+	from   *reader
+	to     *target
+	strict bool // compare without a tolerance
 }
 
 // NewPair uses the Source, Target, Cell and Fence of the options.
 func NewPair(o Options, db int) Pair {
 	o.Source.DB = db
-	return Pair{&reader{addr: o.Source.addr, redis: o.Source.Connect(), cell: o.Cell}, &target{client: o.Target, db: db, fence: o.Fence}}
+	return Pair{
+		from: &reader{addr: o.Source.addr, redis: o.Source.Connect(), cell: o.Cell},
+		to:   &target{client: o.Target, db: db, fence: o.Fence},
+	}
 }
 
 // Close closes the connections.
@@ -142,10 +146,14 @@ func (p Pair) look(ctx context.Context, keys []string) (map[string]Difference, e
 	if err := cmp.Or(redisErr, err); err != nil {
 		return nil, err
 	}
+	compare := differ
+	if p.strict {
+		compare = differStrictly
+	}
 	found := map[string]Difference{}
 	for i, key := range keys {
 		isNative := inRedis[i].kind == "" && !p.from.couldHave(inLimitd[i].kind)
-		if d := differ(inRedis[i], inLimitd[i]); d != "" && !isNative {
+		if d := compare(inRedis[i], inLimitd[i]); d != "" && !isNative {
 			found[key] = d.of(key)
 		}
 	}
@@ -179,9 +187,13 @@ func (p Pair) differences(ctx context.Context, keys []string, matters func(Diffe
 	return all, nil
 }
 
+// AcceptRedis is the first advice for any difference after going back. A higher number in limitd proves
+// nothing, because the application may since have spent credits or lifted a lockout.
+const AcceptRedis = "if Redis has stayed healthy, accept its counts with `limitd mirror switch URL redis --force`, and import with --replace --prune"
+
 // reasonBetter is why Options.Protect skips a key.
-const reasonBetter = "limitd has answered, and has a higher count, a longer TTL or another value, which Redis may have lost; " +
-	`a switch without --exact keeps it, and "After going back" in docs/mirror.md says how to overwrite it`
+const reasonBetter = "limitd has answered, and has a higher count, a longer TTL or another value; " + AcceptRedis +
+	"; if Redis may have lost counts, a switch without --exact keeps those of limitd"
 
 // skipBetter skips the keys of which limitd may have the better value.
 func (p Pair) skipBetter(ctx context.Context, entries []*entry) error {

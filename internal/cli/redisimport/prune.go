@@ -28,7 +28,7 @@ func (r *run) prune(ctx context.Context, sources []*reader) error {
 	})
 	var lasting map[string]Difference
 	if err == nil && r.Prune && r.Protect {
-		lasting, err = Pair{sources[0], r.to}.differences(ctx, stale, func(d Difference) bool { return d != Brief })
+		lasting, err = Pair{from: sources[0], to: r.to}.differences(ctx, stale, func(d Difference) bool { return d != Brief })
 	}
 	switch {
 	case err != nil:
