@@ -7,11 +7,13 @@ package backup
 import (
 	"bytes"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"limitd/internal/backup/s3"
@@ -19,7 +21,10 @@ import (
 )
 
 // Bucket is the prefix that holds the backups. It is safe for concurrent use.
-type Bucket struct{ objects *s3.Prefix }
+type Bucket struct {
+	objects *s3.Prefix
+	unread  atomic.Pointer[string] // the name of the last upload, if that could not be read back
+}
 
 // New takes a URL of the form s3://BUCKET/PREFIX. It makes no request.
 func New(location string) (*Bucket, error) {
@@ -30,7 +35,7 @@ func New(location string) (*Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Bucket{objects}, nil
+	return &Bucket{objects: objects}, nil
 }
 
 // String returns the URL, which ends in a slash.
@@ -38,8 +43,8 @@ func (b *Bucket) String() string { return b.objects.String() }
 
 // Upload verifies a backup, stores it and reads it back. FORMAT.md describes source, which may be "", and term.
 func (b *Bucket) Upload(ctx context.Context, file io.ReaderAt, source string, term uint64) (name string, _ snapshot.Info, _ error) {
-	hash := sha256.New()
-	info, err := snapshot.Inspect(io.TeeReader(io.NewSectionReader(file, 0, 1<<62), hash))
+	hash, checksum := sha256.New(), md5.New()
+	info, err := snapshot.Inspect(io.TeeReader(io.NewSectionReader(file, 0, 1<<62), io.MultiWriter(hash, checksum)))
 	if err != nil {
 		return "", info, fmt.Errorf("verify the backup: %w", err)
 	}
@@ -47,14 +52,36 @@ func (b *Bucket) Upload(ctx context.Context, file io.ReaderAt, source string, te
 		return "", info, errors.New("this node does not have its cluster's state yet")
 	}
 	name = newName(info, source, term)
-	content := s3.Content{SectionReader: io.NewSectionReader(file, 0, info.Bytes), SHA256: [sha256.Size]byte(hash.Sum(nil))}
+	content := s3.Content{
+		SectionReader: io.NewSectionReader(file, 0, info.Bytes),
+		SHA256:        [sha256.Size]byte(hash.Sum(nil)),
+		MD5:           [md5.Size]byte(checksum.Sum(nil)),
+	}
 	if err := b.objects.Put(ctx, name, content); err != nil {
 		return "", info, err
 	}
-	return name, info, b.readBack(ctx, name, content.SHA256[:])
+	return name, info, b.verify(ctx, name, content.SHA256[:])
 }
 
-// readBack deletes an object that differs from its upload. One that cannot be read stays, because it may be a final backup.
+var errDiffers = errors.New("differs from what was uploaded")
+
+// verify reads an upload back, and deletes it if it differs. One that cannot be read stays, because it may be a
+// final backup. The next upload takes its place, or else each retry would leave another copy.
+func (b *Bucket) verify(ctx context.Context, name string, want []byte) error {
+	err := b.readBack(ctx, name, want)
+	if errors.Is(err, errDiffers) {
+		return errors.Join(err, b.objects.Delete(ctx, name))
+	}
+	var unread *string
+	if err != nil {
+		unread = &name
+	}
+	if earlier := b.unread.Swap(unread); earlier != nil {
+		_ = b.objects.Delete(ctx, *earlier) // otherwise it expires like any other
+	}
+	return err
+}
+
 func (b *Bucket) readBack(ctx context.Context, name string, want []byte) error {
 	body, err := b.objects.Get(ctx, name)
 	if err != nil {
@@ -66,7 +93,7 @@ func (b *Bucket) readBack(ctx context.Context, name string, want []byte) error {
 		return fmt.Errorf("read %s%s: %w", b, name, err)
 	}
 	if !bytes.Equal(hash.Sum(nil), want) {
-		return errors.Join(fmt.Errorf("%s%s differs from what was uploaded", b, name), b.objects.Delete(ctx, name))
+		return fmt.Errorf("%s%s %w", b, name, errDiffers)
 	}
 	return nil
 }
@@ -74,29 +101,27 @@ func (b *Bucket) readBack(ctx context.Context, name string, want []byte) error {
 // maxRemovals bounds the work of one Prune, so that it does not postpone the next backup.
 const maxRemovals = 100
 
-// Prune removes the expired backups of the cluster that has just uploaded the one named safe.
-func (b *Bucket) Prune(ctx context.Context, safe string, keep time.Duration) error {
+// Prune removes the expired backups of the cluster that has just uploaded the one named safe. It also returns
+// a backup that another cluster has uploaded since this one's previous, or one without a name.
+func (b *Bucket) Prune(ctx context.Context, safe string, keep time.Duration) (foreign Entry, _ error) {
 	objects, err := b.objects.List(ctx)
 	if err != nil {
-		return err
+		return foreign, err
 	}
+	all := entries(objects)
+	foreign = foreignUpload(all, safe)
 	_, names := notices(objects)
-	names = append(names, expired(entries(objects), safe, keep)...)
+	names = append(names, expired(all, safe, keep)...)
 	for _, name := range names[:min(len(names), maxRemovals)] {
 		if err := b.objects.Delete(ctx, name); err != nil {
-			return err
+			return foreign, err
 		}
 	}
-	return nil
+	return foreign, nil
 }
 
 // Newest returns the newest whole backup of a cluster. Its name is empty if there is none.
-func (b *Bucket) Newest(ctx context.Context, clusterID string) (newest Entry, _ error) {
+func (b *Bucket) Newest(ctx context.Context, clusterID string) (Entry, error) {
 	objects, err := b.objects.List(ctx)
-	for _, e := range entries(objects) {
-		if e.whole && e.Cluster == clusterID {
-			newest = e
-		}
-	}
-	return newest, err
+	return newestOf(entries(objects), clusterID), err
 }

@@ -107,3 +107,39 @@ func expired(all []Entry, safe string, keep time.Duration) (names []string) {
 	}
 	return names
 }
+
+// foreignUpload returns a backup of another cluster that is no older than the one before the named one. Older
+// ones prove nothing, because a restored cluster keeps the prefix of its source.
+func foreignUpload(all []Entry, name string) (foreign Entry) {
+	i := slices.IndexFunc(all, func(e Entry) bool { return e.Name == name })
+	if i < 0 {
+		return Entry{}
+	}
+	previous := newestOf(all[:i], all[i].Cluster)
+	for _, e := range all {
+		if previous.Name != "" && e.Cluster != previous.Cluster && !e.Uploaded.Before(previous.Uploaded) {
+			foreign = e
+		}
+	}
+	return foreign
+}
+
+// newestOf returns a cluster's newest whole backup, or one without a name.
+func newestOf(all []Entry, clusterID string) (newest Entry) {
+	for _, e := range all {
+		if e.whole && e.Cluster == clusterID {
+			newest = e
+		}
+	}
+	return newest
+}
+
+// before returns the whole backup that precedes the named one, or one without a name. The first backup of a
+// restored cluster follows the last of its source.
+func before(all []Entry, name string) Entry {
+	i := slices.IndexFunc(all, func(e Entry) bool { return e.Name == name })
+	if i < 0 {
+		return Entry{}
+	}
+	return cmp.Or(newestOf(all[:i], all[i].Cluster), newestOf(all, all[i].Source))
+}

@@ -87,6 +87,27 @@ func TestOnlyOwnEarlierBackupsExpire(t *testing.T) {
 	}
 }
 
+// The last backup of each list has just been uploaded.
+func TestForeignUploadsAndPreviousBackups(t *testing.T) {
+	for text, want := range map[string][2]string{
+		"a:1:1@1":                             {"", ""},
+		"a:1:1@1 !a:1:2@2 a:1:3@3":            {"", "a:1:1@1"},
+		"a:1:9@1 a:2:2@2":                     {"", "a:1:9@1"}, // a recovery
+		"a:1:1@1 a:1:9@2 b<a:1:2@3":           {"", "a:1:9@2"}, // a restore
+		"a:1:9@1 b<a:1:2@2 b<a:1:3@3":         {"", "b<a:1:2@2"},
+		"a:1:9@1 b<a:1:2@2 a:1:10@3":          {"b<a:1:2@2", "a:1:9@1"}, // a staging copy
+		"b<a:1:2@2 a:1:10@3 b<a:1:3@4":        {"a:1:10@3", "b<a:1:2@2"},
+		"a:1:1@1 b:1:99@2 a:1:2@3":            {"b:1:99@2", "a:1:1@1"},
+		"a:1:9@1 b<a:1:2@2 a:1:10@3 a:1:11@4": {"", "a:1:10@3"}, // it has stopped
+	} {
+		all, words := parse(text)
+		last := words[text[strings.LastIndex(text, " ")+1:]]
+		if got := [2]string{words[foreignUpload(all, last).Name], words[before(all, last).Name]}; got != want {
+			t.Errorf("%s: the foreign and the previous backup are %q, want %q", text, got, want)
+		}
+	}
+}
+
 func TestNameOfVersion1(t *testing.T) {
 	a, b := strings.Repeat("a", 32), strings.Repeat("b", 32)
 	o := s3.Object{Name: "v1-20270102T030405Z-" + b + "-g2-t3-i70-from-" + a + "-100-ABCDEFGH.snapshot", Size: 100}

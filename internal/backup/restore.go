@@ -86,3 +86,10 @@ func (c Choice) String() string {
 func (c Choice) Open(ctx context.Context) (io.ReadCloser, error) {
 	return c.bucket.objects.Get(ctx, c.name)
 }
+
+// Previous returns the backup before this one. ok is false if there is none, or the prefix cannot be listed.
+func (c Choice) Previous(ctx context.Context) (_ Choice, ok bool) {
+	objects, _ := c.bucket.objects.List(ctx)
+	e := before(entries(objects), c.name)
+	return c.bucket.choice(e), e.Name != ""
+}

@@ -63,8 +63,13 @@ func (s *server) backUp(ctx context.Context, keep time.Duration) error {
 		}
 	}
 	s.log.Info("uploaded a backup", "url", s.bucket.String()+name, "records", info.Records, "took", time.Since(began).Round(time.Millisecond))
-	if err := s.bucket.Prune(ctx, name, keep); err != nil && ctx.Err() == nil {
+	foreign, err := s.bucket.Prune(ctx, name, keep)
+	if err != nil && ctx.Err() == nil {
 		s.log.Warn("cannot remove old backups", "error", err)
+	}
+	if foreign.Name != "" {
+		s.log.Error("another cluster writes backups to this prefix, so a restore could take its data; give each cluster its own --backup-to, and move the other's objects away",
+			"cluster_id", st.ClusterID, "other_cluster_id", foreign.Cluster, "url", s.bucket.String()+foreign.Name)
 	}
 	return nil
 }

@@ -116,6 +116,14 @@ func Hang(_ http.ResponseWriter, r *http.Request, _ http.Handler) {
 // Write stores an object, whatever the fault.
 func (s *Server) Write(key, content string) { s.file(http.MethodPut, key, content) }
 
+// Read returns an object, whatever the fault.
+func (s *Server) Read(key string) string { return string(s.file(http.MethodGet, key, "")) }
+
+// Backups is Names for the backups alone. They are in the order of their times.
+func (s *Server) Backups(prefix string) []string {
+	return slices.DeleteFunc(s.Names(prefix), func(name string) bool { return !strings.HasSuffix(name, ".snapshot") })
+}
+
 // Names lists the objects under a prefix, whatever the fault.
 func (s *Server) Names(prefix string) (names []string) {
 	var page struct{ Entries []struct{ FullPath string } }

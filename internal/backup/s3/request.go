@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/xml"
 	"errors"
@@ -110,6 +111,7 @@ func (p *Prefix) send(ctx context.Context, c call, stall *time.Timer) (*http.Res
 	sum := sha256.Sum256(nil)
 	if c.content.SectionReader != nil {
 		sum = c.content.SHA256
+		q.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(c.content.MD5[:]))
 		q.ContentLength = c.content.Size()
 		q.Body = watched{io.NewSectionReader(c.content, 0, q.ContentLength), stall, func() {}}
 	}

@@ -6,6 +6,7 @@ package s3
 
 import (
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
 	"encoding/xml"
 	"errors"
@@ -104,11 +105,12 @@ func (p *Prefix) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 type Content struct {
 	*io.SectionReader
 	SHA256 [sha256.Size]byte
+	MD5    [md5.Size]byte // a bucket with Object Lock requires it
 }
 
 // Text returns the content of a small object.
 func Text(text string) Content {
-	return Content{io.NewSectionReader(strings.NewReader(text), 0, int64(len(text))), sha256.Sum256([]byte(text))}
+	return Content{io.NewSectionReader(strings.NewReader(text), 0, int64(len(text))), sha256.Sum256([]byte(text)), md5.Sum([]byte(text))}
 }
 
 // Put writes an object.

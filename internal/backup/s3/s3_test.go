@@ -63,6 +63,18 @@ func TestBadReplyIsNoEmptyBucket(t *testing.T) {
 	}
 }
 
+// A bucket with Object Lock refuses an upload without this header.
+func TestUploadHasItsMD5(t *testing.T) {
+	p := serve(t, func(_ http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("Content-MD5"); got != "kAFQmDzST7DWlj99KOF/cg==" {
+			t.Errorf("Content-MD5 is %q", got)
+		}
+	})
+	if err := p.Put(t.Context(), "a", Text("abc")); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestBucketURL(t *testing.T) {
 	for _, c := range [][4]string{
 		{"", "eu-west-1", "b", "https://b.s3.eu-west-1.amazonaws.com/"},

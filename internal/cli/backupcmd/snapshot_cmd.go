@@ -129,7 +129,7 @@ func inspectSnapshot(cmd *cobra.Command, file string) ([]cmdutil.Pair, error) {
 			return nil
 		})
 	if err != nil {
-		return nil, err
+		return nil, cmdutil.AdviseOnCorruption(f, err)
 	}
 	return []cmdutil.Pair{
 		{Name: "cluster_id", Value: hex.EncodeToString(h.ClusterID[:])},

@@ -94,7 +94,8 @@ func (f restoreFlags) restore(cmd *cobra.Command, file string, self cluster.Memb
 		return cluster.Survey{}, err
 	}
 	defer in.Close()
-	return cluster.RestoreFrom(in, file, f.dataDir, self, store)
+	s, err := cluster.RestoreFrom(in, file, f.dataDir, self, store)
+	return s, cmdutil.AdviseOnCorruption(in, err)
 }
 
 // resolve is the node as it will be started, its log store, and the lines that start it and the others.

@@ -52,6 +52,7 @@ may be running there. If no node does, as in a dead zone, pass the address to --
 			})
 			switch out := cmd.OutOrStdout(); {
 			case err != nil:
+				err = cmdutil.AdviseOnCorruption(backup, err)
 			case c.JSON:
 				err = cmdutil.PrintJSON(out, map[string]bool{"created": created})
 			case created:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 	"limitd/internal/backup"
 	"limitd/internal/backup/s3"
 	"limitd/internal/base/osutil"
+	"limitd/snapshot"
 )
 
 // OpenBackup opens a file, standard input for "-", or the backup that an S3 URL stands for.
@@ -27,6 +29,23 @@ func OpenBackup(cmd *cobra.Command, from string) (io.ReadCloser, error) {
 		return &download{cmd: cmd, from: from}, err
 	}
 	return os.Open(from)
+}
+
+// AdviseOnCorruption adds the previous backup to err, if that says that a result of OpenBackup from S3 is corrupt.
+// It goes by the text, because a node may have found the corruption.
+func AdviseOnCorruption(opened io.Reader, err error) error {
+	d, ok := opened.(*download)
+	if !ok || err == nil || d.choice.Name() == "" {
+		return err
+	}
+	if !strings.Contains(err.Error(), " is "+snapshot.ErrDamaged.Error()) {
+		return err
+	}
+	previous, ok := d.choice.Previous(d.cmd.Context())
+	if !ok {
+		return err
+	}
+	return fmt.Errorf("%w; if that happens again, give the URL of the backup before it: %v", err, previous)
 }
 
 // download chooses its backup at the first read. It is a client.Renewable, because the old nodes may upload a newer
