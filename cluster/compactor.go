@@ -18,6 +18,7 @@ import (
 //
 // Above 75% of limits.max_memory, a snapshot begins once 50,000 records have changed, or one record
 // per 10 kB of that setting if that is fewer, because deleted records free their memory only then.
+// If that many are deleted and calls are about to be refused, the long rest after a slow snapshot ends early.
 type compactor struct {
 	*env.Env
 	replica *replica.Replica
@@ -36,18 +37,24 @@ const (
 	snapshotTight    = 50_000          // records, when the table is nearly full
 	snapshotRest     = 2 * time.Second // between two, at least; or ten times what the last one took,
 	snapshotRestMost = time.Minute     // but no longer: a large one rests by itself, and the log grows meanwhile
+
+	nearlyRefusing = 88 // percent of limits.max_memory; new keys are refused at 90
 )
 
 // snapshotPace says when the next snapshot may begin.
 type snapshotPace struct {
 	notBefore time.Time
+	earliest  time.Time          // the same if memory is short
 	running   chan time.Duration // how long it took
 }
 
 // rest puts the next snapshot off by d to 2d. All nodes apply the same entries,
 // so without chance they would write their snapshots at the same moment, and a
 // majority would be slow at once.
-func (p *snapshotPace) rest(d time.Duration) { p.notBefore = time.Now().Add(d + rand.N(d)) }
+func (p *snapshotPace) rest(d time.Duration) {
+	p.notBefore = time.Now().Add(d + rand.N(d))
+	p.earliest = time.Now().Add(snapshotRest + rand.N(snapshotRest))
+}
 
 // restBetween is the least time between a snapshot that took so long and the next.
 func restBetween(took time.Duration) time.Duration {
@@ -66,7 +73,11 @@ func (cp *compactor) snapshotIfDue(p *snapshotPace) {
 		return
 	}
 	r := cp.replica.Raft()
-	if r == nil || !cp.snapshotDue() || time.Now().Before(p.notBefore) {
+	if r == nil || !cp.snapshotDue() {
+		return
+	}
+	endsEarly := cp.needsMemoryBack() && time.Now().After(p.earliest)
+	if time.Now().Before(p.notBefore) && !endsEarly {
 		return
 	}
 	p.running = make(chan time.Duration, 1)
@@ -85,9 +96,20 @@ func (cp *compactor) snapshotDue() bool {
 	records, bytes := cp.replica.FSM.Pending()
 	few := cp.Cfg.SnapshotRecords
 	if most := cp.Cfg.MaxMemory; most > 0 && cp.replica.FSM.Table().Used() > most/4*3 {
-		few = int(min(snapshotTight, max(1, most/10_000))) // about 1% of a small table, or a purge would free nothing
+		few = cp.tightRecords()
 	}
 	return records >= few || bytes >= snapshotBytes
+}
+
+// tightRecords is about 1% of a small table, or a purge would free nothing.
+func (cp *compactor) tightRecords() int {
+	return int(min(snapshotTight, max(1, cp.Cfg.MaxMemory/10_000)))
+}
+
+// needsMemoryBack reports whether new keys are about to be refused, and a snapshot would make room for them.
+func (cp *compactor) needsMemoryBack() bool {
+	table, most := cp.replica.FSM.Table(), cp.Cfg.MaxMemory
+	return most > 0 && table.Used() > most/100*nearlyRefusing && table.Tombstones() >= cp.tightRecords()
 }
 
 // takeSnapshot has raft take a snapshot, if anything was applied since the last.

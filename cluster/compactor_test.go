@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/env"
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
@@ -68,6 +69,38 @@ func TestSnapshotIsTakenSoonerWhenTheTableIsNearlyFull(t *testing.T) {
 			putMany(t, n, i*batch, batch, time.Hour)
 		}
 		awaitLargeSnapshot(t, n)
+	})
+}
+
+// The rest after a slow snapshot is a minute or more. It ends early only if that lets the node store keys again.
+func TestRestEndsWhenASnapshotWouldFreeAFullTable(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1, func(cfg *Config) { cfg.SnapshotThreshold = 1 << 40 })
+		n := c.leader()
+		putMany(t, n, 0, 20_000, 20*time.Second)
+		// The node's own compactor has no limit, and so takes no snapshot.
+		table, settings := n.FSM().Table(), n.cfg
+		cp := &compactor{Env: &env.Env{Cfg: &settings, Life: n.life, Log: n.log}, replica: n.replica}
+		var pace snapshotPace
+		pace.rest(snapshotRestMost)
+		begins := func(percentUsed int64) bool {
+			settings.MaxMemory = table.Used() * 100 / percentUsed
+			cp.snapshotIfDue(&pace)
+			return pace.running != nil
+		}
+		time.Sleep(2 * snapshotRest)
+		if begins(95) {
+			t.Fatal("the rest has ended although all records are live")
+		}
+		time.Sleep(25 * time.Second)
+		if begins(80) {
+			t.Fatal("the rest has ended although there is room")
+		}
+		if !begins(90) {
+			t.Fatalf("the node rests with %d expired records in a full table", table.Tombstones())
+		}
+		eventually(t, "the memory to return", func() bool { return table.Used() < settings.MaxMemory/2 })
 	})
 }
 

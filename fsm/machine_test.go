@@ -393,7 +393,7 @@ func (w *world) check() {
 		w.t.Fatalf("Idents gives %v, want %v", idents, wantIdents)
 	}
 
-	bytes, dirty := int64(0), 0
+	bytes, dirty, tombs := int64(0), 0, 0
 	for i := range t.shard {
 		s := &t.shard[i]
 		bytes += s.arena.held + int64(len(s.slots))*slotSize
@@ -401,6 +401,9 @@ func (w *world) check() {
 		for p := range s.pages {
 			s.walk(p, func(_ uint32, b block) {
 				blocks++
+				if b.is(flagTomb) {
+					tombs++
+				}
 				if b.is(s.cur) {
 					marked++
 				}
@@ -421,6 +424,9 @@ func (w *world) check() {
 			bytes += k.bytes()
 		}
 		dirty += marked
+	}
+	if t.Tombstones() != tombs {
+		w.t.Fatalf("%d tombstones of %d", t.Tombstones(), tombs)
 	}
 	if n, _ := w.f.Pending(); n != dirty || t.Bytes() != bytes || blocks != 0 {
 		w.t.Fatalf("pending %d of %d, bytes %d of %d, %d blocks more than slots", n, dirty, t.Bytes(), bytes, blocks)

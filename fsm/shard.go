@@ -17,6 +17,7 @@ type shard struct {
 	dirty   int  // blocks that bear cur
 	pending int  // blocks that bear the other mark
 	aside   copies
+	tombs   int64 // blocks that are tombstones
 
 	tallies [censusSpaces]tally
 
@@ -25,6 +26,8 @@ type shard struct {
 	touched      uint32 // by warm, which would be optimized away without
 	reported     int64  // bytes that table.bytes knows of
 	reportedIdle int64  // and table.idle
+
+	reportedTombs int64 // and table.tombs
 }
 
 // find returns the block of a record and its slot, be it a tombstone; nil if there is none.
@@ -67,6 +70,7 @@ func (s *shard) put(n name, state []byte, same bool, expiry int64) block {
 		}
 	}
 	if b.is(flagTomb) {
+		s.tombs--
 		s.countRecord(n, 1)
 		s.countExpiry(n.ns, expiry, 1)
 	} else {
@@ -82,6 +86,7 @@ func (s *shard) add(n name, size int) block {
 	b := s.at(r)
 	b.setName(n)
 	s.link(n, r)
+	s.tombs++
 	return b
 }
 
@@ -157,6 +162,7 @@ func (s *shard) remove(n name) {
 func (s *shard) bury(b block) {
 	s.keep(b)
 	b.set(flagTomb | flagSame)
+	s.tombs++
 	n := s.nameOf(b)
 	s.countRecord(n, -1)
 	s.countExpiry(n.ns, b.expiry(), -1)
@@ -167,8 +173,9 @@ func (s *shard) bury(b block) {
 	}
 }
 
-// discard takes a block out of the shard.
+// discard takes a tombstone out of the shard.
 func (s *shard) discard(r uint32, b block) {
+	s.tombs--
 	s.unlink(s.nameOf(b), r)
 	s.release(r)
 }
@@ -187,5 +194,9 @@ func (s *shard) account() {
 	if s.idle != s.reportedIdle {
 		s.table.idle.Add(s.idle - s.reportedIdle)
 		s.reportedIdle = s.idle
+	}
+	if s.tombs != s.reportedTombs {
+		s.table.tombs.Add(s.tombs - s.reportedTombs)
+		s.reportedTombs = s.tombs
 	}
 }

@@ -24,6 +24,7 @@ type Table struct {
 	bytes   atomic.Int64
 	idle    atomic.Int64 // of bytes, in free lists
 	dirty   atomic.Int64 // blocks changed since the last snapshot began
+	tombs   atomic.Int64
 
 	counts identCounts
 
@@ -129,6 +130,9 @@ func (t *Table) Bytes() int64 { return t.bytes.Load() }
 // Used is Bytes without what new records can take before more is needed. What
 // was removed counts as used until a snapshot has taken the removal.
 func (t *Table) Used() int64 { return t.bytes.Load() - t.idle.Load() }
+
+// Tombstones is the number of removed or expired records whose memory the next snapshot frees.
+func (t *Table) Tombstones() int { return int(t.tombs.Load()) }
 
 // empty says that no shard holds a block, not even a tombstone.
 func (t *Table) empty() bool {

@@ -90,5 +90,6 @@ func (s *shard) reset() {
 	s.table.dirty.Add(-int64(s.dirty))
 	s.dirty, s.index, s.arena = 0, index{}, arena{open: -1}
 	s.buckets, s.bucketBytes = nil, 0
+	s.tombs = 0
 	clear(s.tallies[:])
 }
