@@ -4,6 +4,7 @@ package membership
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/e2e/internal/fixture"
+	"limitd/internal/testutil/testenv"
 )
 
 // alone is a node that is started by flags, without an id, as a cluster of one.
@@ -76,6 +78,53 @@ func TestASingleNodeGrowsToThree(t *testing.T) {
 	c.AwaitVoters(10*time.Second, c.Nodes...)
 	tr.Check(n2)
 	c.AwaitSameHash(c.Nodes...)
+}
+
+// A new node has started once without --join. With it, the node must not serve as a second cluster.
+func TestNodeThatFoundedItsOwnClusterRefusesToJoin(t *testing.T) {
+	t.Parallel()
+	c := framework.StartCluster(t, 1)
+	first := c.Nodes[0]
+	first.Client.MustThrottle("k", 0, 1, 3600, 1)
+	stray := c.NewJoiner("n2", first)
+	joining := stray.Args
+	start := func(args []string) {
+		t.Helper()
+		stray.Args = args
+		c.Start(stray)
+		c.AwaitReady(stray)
+	}
+	start(without(joining, "--join"))
+	backup := filepath.Join(t.TempDir(), "backup.snapshot")
+	if _, stderr, code := framework.RunCLI(t, "snapshot", "save", "--output", backup, "--addr", stray.Addr); code != 0 {
+		t.Fatal(stderr)
+	}
+	stray.Terminate()
+
+	// A restored node does not count as such a mistake, and nor does the source of the cluster at --join.
+	restored := c.NewJoiner("n3", first)
+	if _, stderr, code := framework.RunCLI(t, "snapshot", "restore", backup, "--data-dir", restored.DataDir, "--node", "n3", "--peer-listen", restored.PeerAddr); code != 0 {
+		t.Fatal(stderr)
+	}
+	c.Start(restored)
+	c.AwaitReady(restored)
+	start(append(without(joining, "--join"), "--join", restored.Addr))
+	stray.Terminate()
+	restored.Terminate()
+	start(stray.Args) // nothing answers there now
+	stray.Terminate()
+
+	stray.Args = joining
+	c.Start(stray)
+	code, last := stray.Wait(time.Minute), framework.Tail(stray.Out.String(), 1)
+	if code != 3 || !strings.Contains(last, "move "+stray.DataDir+" aside") {
+		t.Fatalf("the node has exited with code %d and %q", code, last)
+	}
+	testenv.Must(t, os.Rename(stray.DataDir, stray.DataDir+".old"))
+	start(joining)
+	if reply := stray.Client.MustThrottle("k", 0, 1, 3600, 1); reply[0] != 1 {
+		t.Errorf("after the remedy, the spent key got %v", reply)
+	}
 }
 
 // TestAListedNodeWaitsUntilItIsTakenIn: a node that was added to the file after the

@@ -58,8 +58,8 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		if os.Getenv(client.EnvPassword)+os.Getenv(client.EnvPasswordFile) == "" && !strings.Contains(join.Member, "@") {
 			member.User, member.Password = cfg.AdminLogin()
 		}
-		j := &joiner{member: member, peer: self.Member().Peer, log: s.log, remind: joinRemind}
-		c.Join = j.ask
+		s.joiner = &joiner{member: member, peer: self.Member().Peer, data: self.Data, log: s.log, remind: joinRemind}
+		c.Join = s.joiner.ask
 	}
 	return c
 }

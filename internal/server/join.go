@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"limitd/cluster"
+	"limitd/internal/base/shards"
 	"limitd/internal/client"
 	"limitd/internal/config"
 )
@@ -16,6 +18,8 @@ import (
 const (
 	joinTimeout = 15 * time.Second // the member that is asked tries by itself for about 10 s
 	joinRemind  = 10 * time.Second // between two lines of the log about a cluster that does not answer
+
+	identifyTimeout = 2 * time.Second // for which checkSameCluster can delay a start
 )
 
 // Join says how a node with an empty data directory comes into a running
@@ -33,6 +37,7 @@ type Join struct {
 type joiner struct {
 	member client.Client
 	peer   string // where the node waits
+	data   string // its data directory
 	log    *slog.Logger
 	remind time.Duration
 	said   time.Time // when the log was told last why it goes on waiting
@@ -77,6 +82,42 @@ func judgeJoin(err error) error {
 		reason = reply
 	}
 	return fmt.Errorf("%w: %s", cluster.ErrJoinRefused, reason)
+}
+
+var errOwnCluster = errors.New("this node is a cluster of its own")
+
+// foundedAlone reports whether a node is the only member of a cluster that was never restored or recovered.
+// That is what a new node becomes if it starts once without --join.
+func foundedAlone(st cluster.Status, nodes []cluster.NodeInfo) bool {
+	for _, n := range nodes {
+		if n.RaftID != "" && n.RaftID != st.RaftID {
+			return false
+		}
+	}
+	return onlyVoter(st) && st.ClusterID != "" && st.Generation <= 1 && st.Source == ""
+}
+
+// checkSameCluster returns an error if --join leads to the leader of an unrelated cluster. A member that
+// does not answer proves nothing, because the first node of a cluster may name one that has yet to join.
+func (j *joiner) checkSameCluster(own string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), identifyTimeout)
+	defer cancel()
+	var other shards.Info
+	reply, err := j.member.Call(ctx, identifyTimeout, "RL.SHARD", "GET") // only a leader answers it
+	if err == nil {
+		err = json.Unmarshal(fmt.Append(nil, reply), &other)
+	}
+	through := client.Redact(j.member.Addr)
+	if err != nil {
+		j.log.Warn("starting as a cluster of one, because --join leads to no leader", "through", through, "reason", err)
+		return nil
+	}
+	if other.Cluster == own || other.Source == own {
+		return nil
+	}
+	return fmt.Errorf("%w (%s), but --join %s leads to the cluster %s, so each would admit the full limits. "+
+		"To join that one, move %s aside and start again. To keep this node's data instead, remove --join",
+		errOwnCluster, own, through, other.Cluster, j.data)
 }
 
 // Check says what is wrong with --join for this node.

@@ -118,6 +118,26 @@ func TestWaitingToJoinIsToldNowAndThen(t *testing.T) {
 	}
 }
 
+func TestOnlyASoleFounderIsCheckedAgainstJoin(t *testing.T) {
+	self := cluster.NodeInfo{RaftID: "n1-a"}
+	for name, c := range map[string]struct {
+		generation uint64
+		source     string
+		other      cluster.NodeInfo
+		want       bool
+	}{
+		"beside a listed node": {1, "", cluster.NodeInfo{ID: "n2"}, true},
+		"beside a non-voter":   {1, "", cluster.NodeInfo{ID: "n2", RaftID: "n2-b"}, false},
+		"recovered":            {2, "", self, false},
+		"restored":             {1, "other", self, false},
+	} {
+		st := cluster.Status{RaftID: self.RaftID, Role: "leader", Voters: 1, ClusterID: "own", Generation: c.generation, Source: c.source}
+		if got := foundedAlone(st, []cluster.NodeInfo{self, c.other}); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
 func TestJoinIsHandedToTheNode(t *testing.T) {
 	cfg := config.Default()
 	self := config.Node{ID: "n4", RESP: "127.0.0.1:6384", Peer: "127.0.0.1:7384", Data: "x"}

@@ -88,8 +88,10 @@ func Run(ctx context.Context, o Options) error {
 // runOnce opens the node and runs it. If the error is a restart, it has prepared o for the next run.
 func runOnce(ctx context.Context, o *Options, signals, hangups <-chan os.Signal) error {
 	s, err := openServer(*o)
-	if errors.Is(err, cluster.ErrVersion) || errors.Is(err, cluster.ErrSuperseded) || errors.Is(err, cluster.ErrRestoredTwice) {
-		return &FatalError{err} // as if it had met that while it ran
+	for _, fatal := range []error{cluster.ErrVersion, cluster.ErrSuperseded, cluster.ErrRestoredTwice, errOwnCluster} {
+		if errors.Is(err, fatal) {
+			return &FatalError{err} // as if it had met that while it ran
+		}
 	}
 	if err != nil {
 		return err
