@@ -490,8 +490,24 @@ Resources:
       MetricTransformations:
         - {MetricNamespace: !Sub "limitd/${AWS::StackName}", MetricName: errors, MetricValue: $.errors}
 
+  LoggedErrorsFilter:
+    Type: AWS::Logs::MetricFilter
+    Properties:
+      LogGroupName: !Ref Logs
+      FilterPattern: '{ $.msg = "status" }'
+      MetricTransformations:
+        - {MetricNamespace: !Sub "limitd/${AWS::StackName}", MetricName: logged_errors, MetricValue: $.logged_errors}
+
+  ClockFilter:
+    Type: AWS::Logs::MetricFilter
+    Properties:
+      LogGroupName: !Ref Logs
+      FilterPattern: '{ $.msg = "status" }'
+      MetricTransformations:
+        - {MetricNamespace: !Sub "limitd/${AWS::StackName}", MetricName: clock_drift_seconds, MetricValue: $.clock_drift_seconds}
+
   # Each alarm takes the maximum over the nodes, so the zeros of a waiting replacement raise none.
-  # Missing data raises all, so they are created after the service.
+  # Missing data raises the first four, so they are created after the service.
   NoLeaderAlarm:
     Type: AWS::CloudWatch::Alarm
     DependsOn: Service
@@ -556,6 +572,56 @@ Resources:
       AlarmActions: [!Ref Topic]
       OKActions: [!Ref Topic]
 
+  CallsAlarm:
+    Type: AWS::CloudWatch::Alarm
+    DependsOn: Service
+    Properties:
+      AlarmDescription: Calls to limitd fail through no fault of their own. The error that clients get names the cause; see docs/errors.md.
+      Namespace: !Sub limitd/${AWS::StackName}
+      MetricName: errors
+      Statistic: Maximum
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      Period: 60
+      EvaluationPeriods: 5
+      DatapointsToAlarm: 3
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  # The period spans two backups, so that an error that comes with each keeps the alarm raised.
+  LogAlarm:
+    Type: AWS::CloudWatch::Alarm
+    DependsOn: Service
+    Properties:
+      AlarmDescription: A limitd node has logged an error. Search its log for ERROR.
+      Namespace: !Sub limitd/${AWS::StackName}
+      MetricName: logged_errors
+      Statistic: Maximum
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 0
+      Period: 600
+      EvaluationPeriods: 1
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
+  ClockAlarm:
+    Type: AWS::CloudWatch::Alarm
+    DependsOn: Service
+    Properties:
+      AlarmDescription: limitd's date is more than 5 s off, so windows end at the wrong time. See docs/clocks.md.
+      Namespace: !Sub limitd/${AWS::StackName}
+      MetricName: clock_drift_seconds
+      Statistic: Maximum
+      ComparisonOperator: GreaterThanThreshold
+      Threshold: 5
+      Period: 60
+      EvaluationPeriods: 15
+      TreatMissingData: notBreaching
+      AlarmActions: [!Ref Topic]
+      OKActions: [!Ref Topic]
+
   Dashboard:
     Type: AWS::CloudWatch::Dashboard
     Properties:
@@ -563,7 +629,8 @@ Resources:
       DashboardBody: !Sub |
         {"widgets": [
           {"type": "alarm", "width": 24, "height": 2, "properties": {
-            "alarms": ["${NoLeaderAlarm.Arn}", "${VotersAlarm.Arn}", "${MemoryAlarm.Arn}", "${BackupAlarm.Arn}"]}},
+            "alarms": ["${NoLeaderAlarm.Arn}", "${VotersAlarm.Arn}", "${MemoryAlarm.Arn}", "${BackupAlarm.Arn}",
+              "${CallsAlarm.Arn}", "${LogAlarm.Arn}", "${ClockAlarm.Arn}"]}},
           {"type": "metric", "width": 12, "height": 6, "properties": {
             "title": "Calls and errors a minute", "region": "${AWS::Region}", "period": 60, "stat": "Sum",
             "metrics": [["limitd/${AWS::StackName}", "calls"], ["limitd/${AWS::StackName}", "errors"]]}},

@@ -157,8 +157,8 @@ tests:
         exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
   - interval: 1m
     input_series:
-      - {series: 'limitd_clock_drift_seconds{job="limitd-bad"}', values: -61+0x40}
-      - {series: 'limitd_clock_drift_seconds{job="limitd-good"}', values: 59+0x40}
+      - {series: 'limitd_clock_drift_seconds{job="limitd-bad"}', values: -6+0x40}
+      - {series: 'limitd_clock_drift_seconds{job="limitd-good"}', values: 4+0x40}
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="LimitdClockDrift",alertstate="firing"})
         eval_time: 30m

@@ -12,6 +12,7 @@ import (
 	"limitd/e2e/framework"
 	"limitd/e2e/framework/s3test"
 	"limitd/internal/base/peertls"
+	"limitd/internal/testutil/loadgen"
 )
 
 // nextPeriod returns what the tasks log from now until each that runs has logged its status.
@@ -46,15 +47,23 @@ func (p *platform) awaitAlarms(want ...string) {
 	}
 }
 
+// hasRaised reports whether all that the tasks have logged would raise an alarm, if it fell into one period.
+func (p *platform) hasRaised(alarm string) bool {
+	return slices.Contains(p.stack.alarms(p.T, p.wholeLog()), alarm)
+}
+
+func (p *platform) wholeLog() (log string) {
+	for _, tk := range p.tasks {
+		log += tk.Out.String()
+	}
+	return log
+}
+
 // awaitMetric waits until a task has logged a value of at least that size.
 func (p *platform) awaitMetric(name string, least float64) {
 	filter := p.stack.filterFor(p.T, "limitd/limitd", name)
 	framework.Eventually(p.T, time.Minute, fmt.Sprint(name, " reaches ", least), func() bool {
-		var log string
-		for _, tk := range p.tasks {
-			log += tk.Out.String()
-		}
-		return slices.Max(append(filter.samples(p.T, log), 0)) >= least
+		return slices.Max(append(filter.samples(p.T, p.wholeLog()), 0)) >= least
 	})
 }
 
@@ -75,9 +84,23 @@ func testAlarmsForMemoryAndNodes(t *testing.T, s3 *s3test.Server) {
 	}
 	p.awaitAlarms("MemoryAlarm")
 	p.awaitMetric("calls", 10)
-	p.awaitMetric("errors", 1)
+	var refused loadgen.Group
+	defer refused.Stop()
+	refused.Loop(50*time.Millisecond, func(n int) { client.Set(t.Context(), fmt.Sprint("more", n), strings.Repeat("x", 60000), 0) })
+	p.awaitAlarms("CallsAlarm", "MemoryAlarm")
+	refused.Stop()
 	framework.WantReply(t, client, "OK", "FLUSHALL")
 	p.awaitAlarms()
+
+	for _, step := range []struct {
+		arguments string
+		alarms    []string
+	}{{"-12s", []string{"ClockAlarm"}}, {"--sync", nil}} {
+		if out, err := p.admin.run(p.adminHost, "cluster", "calendar", step.arguments); err != nil {
+			t.Fatal(err, out)
+		}
+		p.awaitAlarms(step.alarms...)
+	}
 
 	live[0].die()
 	p.awaitAlarms("VotersAlarm")
@@ -87,6 +110,9 @@ func testAlarmsForMemoryAndNodes(t *testing.T, s3 *s3test.Server) {
 	p.awaitAlarms("BackupAlarm", "MemoryAlarm", "NoLeaderAlarm", "VotersAlarm")
 	p.publish(p.launch(nil))
 	p.awaitAlarms("BackupAlarm", "NoLeaderAlarm", "VotersAlarm")
+	if p.hasRaised("LogAlarm") {
+		t.Error("dead nodes have their own alarms, and should log no error")
+	}
 }
 
 // A replacement that cannot join neither raises an alarm nor hides one.
@@ -98,6 +124,9 @@ func testAlarmForBackups(t *testing.T, s3 *s3test.Server) {
 	p.awaitAlarms()
 	p.s3Refuses.Store(true)
 	p.awaitAlarms("BackupAlarm")
+	if !p.hasRaised("LogAlarm") {
+		t.Error("the failed backups have raised no LogAlarm")
+	}
 	p.s3Refuses.Store(false)
 	p.awaitAlarms()
 	if !waiting.Running() || p.healthy(waiting) {

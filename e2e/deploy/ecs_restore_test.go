@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -23,11 +24,20 @@ func (p *platform) scaleToZero(live []*task) {
 	p.awaitStopped(live)
 }
 
+// startAdmin runs the line of the manual that begins with "admin" and a text.
+func (p *platform) startAdmin(text string) *framework.Process {
+	line := regexp.MustCompile(`(?m)^    admin (` + text + `.*)`).FindStringSubmatch(framework.ReadText(p.T, "../../docs/aws.md"))
+	if line == nil {
+		p.T.Fatalf("docs/aws.md has no admin %s", text)
+	}
+	override := p.admin
+	override.Command = strings.Fields(strings.ReplaceAll(line[1], `"$backups"`, p.stack.Outputs["Backups"].Value))
+	return override.start(p.adminHost)
+}
+
 // restore starts the admin task, and then three nodes.
 func (p *platform) restore() []*task {
-	override := p.admin
-	override.Command = []string{"cluster", "init", "--timeout=15m", "--from=" + p.stack.Outputs["Backups"].Value}
-	admin := override.start(p.adminHost)
+	admin := p.startAdmin("cluster init --timeout=15m")
 	admin.AwaitLog("waiting")
 	live := p.startCluster()
 	if code := admin.Wait(time.Minute); code != 0 {
@@ -84,6 +94,10 @@ func testScaleToZero(t *testing.T, s3 *s3test.Server) {
 	proxy, client := p.startSidecar()
 	for _, changes := range []values{nil, tlsParameters(t)} {
 		wait := countUntilOutage(t.Context(), client)
+		framework.Eventually(t, time.Minute, "a backup", func() bool { return countBackups(live) > 0 })
+		if check := p.startAdmin("snapshot inspect"); check.Wait(time.Minute) != 0 || !strings.Contains(check.Out.String(), "s old)") {
+			t.Fatal("the check before the stop does not give the backup's age")
+		}
 		p.scaleToZero(live)
 		replies := wait()
 		if len(replies) < 10 {
@@ -129,9 +143,9 @@ func testAllDisksAreLost(t *testing.T, s3 *s3test.Server) {
 	if slices.ContainsFunc(live, p.healthy) {
 		t.Fatal("an empty node is healthy")
 	}
-	p.scaleToZero(live)
 	replies := wait()
-	p.restore()
+	p.startAdmin("cluster init --timeout=2m").AwaitLog("the cluster has started")
+	p.awaitHealthy(live)
 	got := readCount(t, client)
 	if got == 0 || got > int64(len(replies))+1 {
 		t.Fatalf("%d calls were acknowledged, and %d restored", len(replies), got)
@@ -139,6 +153,37 @@ func testAllDisksAreLost(t *testing.T, s3 *s3test.Server) {
 	for _, r := range replies {
 		if age := lost.Sub(r.at); r.count > got && age > interval {
 			t.Fatalf("call %d is lost, although it was acknowledged %v before the disks went", r.count, age)
+		}
+	}
+}
+
+// The steps of deploy/aws/README.md. The copy keeps the new nodes from starting an empty cluster, even before the restore runs.
+func testRestoreIntoANewStack(t *testing.T, s3 *s3test.Server) {
+	first := newPlatform(t, s3, values{"Flags": "--backup-every=10s"})
+	old := first.startCluster()
+	_, client := first.startSidecar()
+	framework.WantReply(t, client, "7", "INCRBY", "calls", 7)
+	goal := countBackups(old) + 2
+	framework.Eventually(t, time.Minute, "two more backups", func() bool { return countBackups(old) >= goal })
+
+	prefix := t.Name() + "-drill"
+	drill := newPlatform(t, s3, values{"Flags": "--backup-every=10s", "BackupPrefix": prefix, "ClusterSecret": peertls.NewSecret()})
+	newest := slices.Max(s3.Backups(t.Name()))
+	s3.Write(prefix+"/"+newest, s3.Read(t.Name()+"/"+newest))
+	live := drill.launch(nil)
+	drill.publish(live)
+	for _, tk := range live {
+		tk.AwaitLog("has backups")
+	}
+	drill.startAdmin("cluster init --timeout=15m").AwaitLog("the cluster has started")
+	_, copied := drill.startSidecar()
+	if got := readCount(t, copied); got != 7 {
+		t.Errorf("the restored count is %d, want 7", got)
+	}
+	framework.Eventually(t, time.Minute, "the new stack's backups", func() bool { return countBackups(live) >= 3 })
+	for _, tk := range slices.Concat(old, live) {
+		if strings.Contains(tk.Out.String(), "level=ERROR") {
+			t.Errorf("%s has logged an error", tk.IP)
 		}
 	}
 }

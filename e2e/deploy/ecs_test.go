@@ -20,6 +20,7 @@ func TestDeployECS(t *testing.T) {
 		"all tasks crash":             testAllTasksCrash,
 		"scale to zero":               testScaleToZero,
 		"all disks are lost":          testAllDisksAreLost,
+		"a drill in a new stack":      testRestoreIntoANewStack,
 		"updates":                     testUpdates,
 		"TLS":                         testTLS,
 		"a new shard":                 testNewShard,

@@ -21,6 +21,8 @@ func TestDeployHelmRenders(t *testing.T) {
 		"":                              `image: "limitd:` + version + `"`,
 		"--set-json image.tag=20261226": `:20261226"`,
 		"--set serviceMonitor.enabled=true,tlsSecret=tls": `(?s)kind: ServiceMonitor.*scheme: https`,
+		"--set minReadySeconds=60":                        `minReadySeconds: 60\n`,
+		"--set minReadySeconds=null":                      `minReadySeconds: 5\n`, // as after --reuse-values
 		"--set serviceAccount.name=own":                   `(?s)kind: StatefulSet.*serviceAccountName: "own".*kind: Job.*serviceAccountName: "own"`,
 		"--set upgradeCheck.podAnnotations.b=c":           `(?s)kind: Job.*annotations: \{"b":"c"\}`,
 		"--set podSecurityContext=null":                   `securityContext: \{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccomp`,

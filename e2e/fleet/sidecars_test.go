@@ -99,6 +99,10 @@ func TestSidecars(t *testing.T) {
 	perSecond := len(all) / int(callEvery.Seconds())
 	// The nodes and all proxies share this machine's cores, so it needs many seconds for one node's handshakes.
 	c.failOneAtATime(t, all, perSecond, func() {
+		if *pace > 0 {
+			time.Sleep(*pace)
+			return
+		}
 		began := time.Now()
 		for _, nd := range c.Nodes {
 			for info(nd, "connected_clients") < int64(2*len(all)*95/100) {

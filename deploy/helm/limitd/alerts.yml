@@ -150,11 +150,11 @@ groups:
           summary: No backup of the cluster has ever been confirmed.
           runbook_url: docs/troubleshooting.md#backups-are-old-or-missing
       - alert: LimitdClockDrift
-        expr: abs(limitd_clock_drift_seconds) > 60
+        expr: abs(limitd_clock_drift_seconds) > 5
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The date of the cluster is more than a minute off.
+          summary: The date of the cluster is more than 5 s off.
           runbook_url: docs/troubleshooting.md#daily-quotas-reset-at-the-wrong-time
       - alert: LimitdCertificateExpiring
         expr: limitd_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -76,6 +76,10 @@ resources:
 # How long a pod keeps serving after it leaves the Service. Needs Kubernetes 1.30; 0 turns it off.
 drainSeconds: 5
 
+# How long a restarted pod must be ready before the next one restarts. With thousands of proxies, set 60,
+# so that they have reconnected.
+minReadySeconds: 5
+
 # required: one pod per machine. preferred: for test clusters with too few machines.
 antiAffinity: required
 # Added to the terms of antiAffinity. Its nodeAffinity is also for the pods of the Jobs.

@@ -22,7 +22,7 @@ spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel # no pod becomes ready without a quorum
-  minReadySeconds: 5
+  minReadySeconds: {{ ternary .Values.minReadySeconds 5 (hasKey .Values "minReadySeconds") | int }}
   selector:
     matchLabels: {{- include "limitd.labels" . | nindent 6 }}
   template: {{- include "limitd.node" . | nindent 4 }}
