@@ -44,7 +44,7 @@ const (
 // snapshotPace says when the next snapshot may begin.
 type snapshotPace struct {
 	notBefore time.Time
-	earliest  time.Time          // the same if memory is short
+	earliest  time.Time          // takes the place of notBefore if a snapshot would make room for new keys
 	running   chan time.Duration // how long it took
 }
 

@@ -3,6 +3,8 @@
 package failover
 
 import (
+	"crypto/rand"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -40,23 +42,25 @@ func (s *store) falseAlarm(leader *server, followers []*server) {
 	var written, reads atomic.Int64
 	var load loadgen.Group
 	defer load.Stop()
-	load.Loop(2*time.Millisecond, func(int) {
-		if n, err := followers[0].client.Incr(ctx, "k").Result(); err == nil {
-			written.Store(n)
+	prefix := rand.Text()
+	load.Loop(2*time.Millisecond, func(n int) {
+		if followers[0].client.Set(ctx, fmt.Sprint(prefix, n), 1, 0).Err() == nil {
+			written.Store(int64(n))
 		}
 	})
+	s.await("a write", func() bool { return written.Load() > 0 })
 	load.Loop(time.Millisecond, func(int) {
-		least := written.Load()
-		got, err := leader.client.Get(ctx, "k").Int64()
-		if err == nil && got < least {
-			s.t.Errorf("stale read: %d after %d was written", got, least)
+		// Unlike GET, this does not wait behind an entry that cannot be committed.
+		found, err := leader.client.Exists(ctx, fmt.Sprint(prefix, written.Load())).Result()
+		if err == nil && found == 0 {
+			s.t.Error("stale read: the leader lacks a key that was written before")
 			load.Cancel()
 		}
 		if err == nil {
 			reads.Add(1)
 		}
 	})
-	s.await("reads and writes", func() bool { return reads.Load() > 100 && written.Load() > 0 })
+	s.await("reads", func() bool { return reads.Load() > 100 })
 	leader.host.Shell(`nft "add table ip cut; add chain ip cut c { type filter hook input priority 0; ip saddr { $1, $2 } meta l4proto tcp reject with tcp reset; }"`,
 		followers[0].host.IP, followers[1].host.IP)
 	s.await("a new leader", func() bool { return slices.ContainsFunc(followers, s.isPrimary) })

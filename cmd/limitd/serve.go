@@ -56,8 +56,8 @@ or let --init-once do so.
 
 With --join, a node with an empty data directory joins a running cluster through
 any member, and is promoted to voter once it has caught up. A node that is
-already a member ignores --join. It refuses to start if it has founded a cluster of
-its own, and --join leads to another.
+already a member ignores --join. It refuses to start if it is the only member of
+its cluster, and --join leads to another.
 
 A node stops when it is removed from its cluster. The exit code is 0 after
 "limitd cluster leave" and 3 otherwise. With --discover, a node that was removed

@@ -490,13 +490,22 @@ Resources:
       MetricTransformations:
         - {MetricNamespace: !Sub "limitd/${AWS::StackName}", MetricName: errors, MetricValue: $.errors}
 
-  LoggedErrorsFilter:
+  # There is one filter for each --log-format. A count in the status would miss the errors of a node that stops.
+  TextLogFilter:
     Type: AWS::Logs::MetricFilter
     Properties:
       LogGroupName: !Ref Logs
-      FilterPattern: '{ $.msg = "status" }'
+      FilterPattern: '"level=ERROR"'
       MetricTransformations:
-        - {MetricNamespace: !Sub "limitd/${AWS::StackName}", MetricName: logged_errors, MetricValue: $.logged_errors}
+        - {MetricNamespace: !Sub "limitd/${AWS::StackName}", MetricName: logged_errors, MetricValue: "1"}
+
+  JsonLogFilter:
+    Type: AWS::Logs::MetricFilter
+    Properties:
+      LogGroupName: !Ref Logs
+      FilterPattern: '{ $.level = "ERROR" }'
+      MetricTransformations:
+        - {MetricNamespace: !Sub "limitd/${AWS::StackName}", MetricName: logged_errors, MetricValue: "1"}
 
   ClockFilter:
     Type: AWS::Logs::MetricFilter

@@ -27,22 +27,30 @@ type metricAlarm struct {
 	Actions    []string `yaml:"AlarmActions"`
 }
 
-// filterFor returns the filter that makes a metric, and fails the test if there is none.
-func (s stack) filterFor(t *testing.T, namespace, name string) metricFilter {
+// samples returns a metric's values in a log, and fails the test if no filter makes it.
+func (s stack) samples(t *testing.T, namespace, name, log string) (all []float64) {
+	found := false
 	for _, r := range s.Resources {
 		for _, m := range r.Properties.Filter.Metrics {
 			if m["MetricNamespace"] == namespace && m["MetricName"] == name {
-				return r.Properties.Filter
+				found = true
+				all = append(all, r.Properties.Filter.samples(t, log)...)
 			}
 		}
 	}
-	t.Fatalf("no filter makes the metric %s in %s", name, namespace)
-	return metricFilter{}
+	if !found {
+		t.Fatalf("no filter makes the metric %s in %s", name, namespace)
+	}
+	return all
 }
 
 var filterTerm = regexp.MustCompile(`^\$\.(\w+) = ("\w+"|\d+)$`)
 
-func (f metricFilter) matches(t *testing.T, event map[string]json.RawMessage) bool {
+// matches takes a line, and its fields if it is JSON.
+func (f metricFilter) matches(t *testing.T, line string, event map[string]json.RawMessage) bool {
+	if phrase, err := strconv.Unquote(f.Pattern); err == nil {
+		return strings.Contains(line, phrase)
+	}
 	for term := range strings.SplitSeq(strings.Trim(f.Pattern, "{ }"), " && ") {
 		m := filterTerm.FindStringSubmatch(term)
 		if m == nil {
@@ -57,13 +65,18 @@ func (f metricFilter) matches(t *testing.T, event map[string]json.RawMessage) bo
 
 // samples returns the metric's values in a log.
 func (f metricFilter) samples(t *testing.T, log string) (all []float64) {
-	field := strings.TrimPrefix(f.Metrics[0]["MetricValue"], "$.")
+	field, isField := strings.CutPrefix(f.Metrics[0]["MetricValue"], "$.")
 	for line := range strings.Lines(log) {
 		var event map[string]json.RawMessage
-		if json.Unmarshal([]byte(line), &event) != nil || !f.matches(t, event) {
+		_ = json.Unmarshal([]byte(line), &event) // a line of text has no fields
+		if !f.matches(t, line, event) {
 			continue
 		}
-		value, err := strconv.ParseFloat(string(event[field]), 64)
+		text := field
+		if isField {
+			text = string(event[field])
+		}
+		value, err := strconv.ParseFloat(text, 64)
 		if err != nil {
 			t.Fatalf("%s is not a number in %s", field, line)
 		}
@@ -97,7 +110,7 @@ func (s stack) alarms(t *testing.T, log string) (names []string) {
 		if !slices.Contains(a.Actions, s.Outputs["Topic"].Value) {
 			continue
 		}
-		if a.breaches(t, s.filterFor(t, a.Namespace, a.Metric).samples(t, log)) {
+		if a.breaches(t, s.samples(t, a.Namespace, a.Metric, log)) {
 			names = append(names, name)
 		}
 	}

@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/e2e/framework/s3test"
+	"limitd/internal/base/logging"
 	"limitd/internal/base/peertls"
 	"limitd/internal/testutil/loadgen"
 )
@@ -61,9 +63,8 @@ func (p *platform) wholeLog() (log string) {
 
 // awaitMetric waits until a task has logged a value of at least that size.
 func (p *platform) awaitMetric(name string, least float64) {
-	filter := p.stack.filterFor(p.T, "limitd/limitd", name)
 	framework.Eventually(p.T, time.Minute, fmt.Sprint(name, " reaches ", least), func() bool {
-		return slices.Max(append(filter.samples(p.T, p.wholeLog()), 0)) >= least
+		return slices.Max(append(p.stack.samples(p.T, "limitd/limitd", name, p.wholeLog()), 0)) >= least
 	})
 }
 
@@ -131,5 +132,19 @@ func testAlarmForBackups(t *testing.T, s3 *s3test.Server) {
 	p.awaitAlarms()
 	if !waiting.Running() || p.healthy(waiting) {
 		t.Error("the replacement does not wait")
+	}
+}
+
+func TestDeployLogAlarmReadsBothFormats(t *testing.T) {
+	t.Parallel()
+	s := readStack(t, "ecs.yaml", nil)
+	for _, format := range []string{"text", "json"} {
+		for _, level := range []slog.Level{slog.LevelWarn, slog.LevelError} {
+			var log strings.Builder
+			logging.New(&log, format, level).Log(t.Context(), level, "fatal error; stopping node")
+			if raised := slices.Contains(s.alarms(t, log.String()), "LogAlarm"); raised != (level == slog.LevelError) {
+				t.Errorf("LogAlarm is %v for %s", raised, &log)
+			}
+		}
 	}
 }

@@ -157,7 +157,8 @@ func testAllDisksAreLost(t *testing.T, s3 *s3test.Server) {
 	}
 }
 
-// The steps of deploy/aws/README.md. The copy keeps the new nodes from starting an empty cluster, even before the restore runs.
+// The restore of deploy/aws/README.md, in the worst order: the new nodes run before the admin task does. The copy
+// keeps them from starting an empty cluster.
 func testRestoreIntoANewStack(t *testing.T, s3 *s3test.Server) {
 	first := newPlatform(t, s3, values{"Flags": "--backup-every=10s"})
 	old := first.startCluster()
@@ -175,7 +176,9 @@ func testRestoreIntoANewStack(t *testing.T, s3 *s3test.Server) {
 	for _, tk := range live {
 		tk.AwaitLog("has backups")
 	}
-	drill.startAdmin("cluster init --timeout=15m").AwaitLog("the cluster has started")
+	if out, err := drill.admin.run(drill.adminHost, "cluster", "init", "--from="+drill.stack.Outputs["Backups"].Value+"/"+newest); err != nil {
+		t.Fatal(err, out)
+	}
 	_, copied := drill.startSidecar()
 	if got := readCount(t, copied); got != 7 {
 		t.Errorf("the restored count is %d, want 7", got)

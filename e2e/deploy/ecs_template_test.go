@@ -62,7 +62,7 @@ func TestDeployCloudFormationDashboard(t *testing.T) {
 	}
 	for _, widget := range dashboard.Widgets {
 		for _, metric := range widget.Properties.Metrics {
-			s.filterFor(t, metric[0], metric[1])
+			s.samples(t, metric[0], metric[1], "")
 		}
 	}
 }

@@ -129,3 +129,27 @@ func TestImportCopiesARacedKeyAgain(t *testing.T) {
 	framework.WantReply(t, limitd, "[25 5]", "MGET", "quota:1", "quota:2")
 	framework.WantReply(t, limitd, "98", "HGET", "quota:bucket", "tokens")
 }
+
+// After going back, Redis evicts a key that the import has just written, and a call then starts it again.
+func TestSecondCopyKeepsACountThatRedisHasLost(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, redisServer, 1)
+	limitd := s.cluster.Leader().Client
+	fill(t, s.redis.client, "quota:", 1, 5000)
+	s.startProxy()
+	s.await(0, "", toLimitd+" --exact quota:*")
+	s.run(0, toRedis)
+	framework.WantReply(t, s.redis.client, "5700", "INCRBY", "quota:1", 700)
+	var written, evicted atomic.Bool
+	relayed := *s
+	relayed.nodes = framework.StartRelay(t, s.nodes, nil, func(sent string) {
+		if strings.Contains(sent, "FENCE") {
+			written.Store(true)
+		} else if written.Load() && strings.Contains(sent, "TYPE") && !evicted.Swap(true) {
+			s.redis.client.Set(t.Context(), "quota:1", 1, time.Hour)
+			limitd.Incr(t.Context(), "quota:1")
+		}
+	})
+	relayed.run(0, importQuotas)
+	framework.WantReply(t, limitd, "5701", "GET", "quota:1")
+}

@@ -99,6 +99,10 @@ func TestAdviceFollowsTheData(t *testing.T) {
 	proxy = s.startProxy()
 
 	s.await(1, `a lower count or TTL in limitd, such as "quota:1"; import with --replace`, status)
+	fill(t, s.cluster.Leader().Client, "quota:missed", 1, 1)
+	s.says(1, status, `"quota:missed1"; Redis has missed calls`) // so it does not advise accepting Redis
+	s.says(2, importQuotas+" --prune --dry-run", "Redis lacks; Redis has missed calls")
+	framework.WantReply(t, s.cluster.Leader().Client, "1", "DEL", "quota:missed1")
 	s.says(2, toLimitd, "a lower count")
 	s.run(0, importQuotas+" --prune")
 	s.await(0, "", toLimitd)

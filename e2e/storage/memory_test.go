@@ -23,6 +23,14 @@ func TestFloodOfOneOffKeys(t *testing.T) {
 	c.StartAll()
 	nd := c.Leader()
 	life := 30 + *maxMemoryMiB/4 // seconds; longer than the flood needs to fill the memory
+	// The kernel can drop the rest of the resident memory, which is mapped pages of the snapshot.
+	var anonymous int64
+	var sampler loadgen.Group
+	defer sampler.Stop()
+	sampler.Loop(10*time.Millisecond, func(int) {
+		now, _ := launch.Memory(nd.PID(), "RssAnon")
+		anonymous = max(anonymous, now>>20)
+	})
 	var keys, refused atomic.Int64
 	var flood loadgen.Group
 	defer flood.Stop()
@@ -43,16 +51,16 @@ func TestFloodOfOneOffKeys(t *testing.T) {
 		time.Sleep(200 * time.Millisecond)
 		return nd.Client.DBSize(t.Context()).Val() == 0
 	})
-	expired := time.Now()
 	framework.Eventually(t, 10*time.Minute, "the memory returns", func() bool {
 		time.Sleep(200 * time.Millisecond)
 		_, err := nd.Client.Throttle("regular", 9, 1, 60, 1)
 		return err == nil && !snapshotRuns(nd)
 	})
-	peak, err := launch.Memory(nd.PID(), "VmHWM")
+	sampler.Stop()
+	resident, err := launch.Memory(nd.PID(), "VmHWM")
 	testenv.Must(t, err)
-	t.Logf("%d calls; the process has reached %d MiB; idle %v after the last expiry", keys.Load(), peak>>20, time.Since(expired))
-	if most := *maxMemoryMiB*3/2 + 256; peak>>20 > most {
+	t.Logf("%d calls; the process has reached %d MiB, and %d MiB with mapped files", keys.Load(), anonymous, resident>>20)
+	if most := *maxMemoryMiB*3/2 + 256; anonymous == 0 || anonymous > most {
 		t.Errorf("the manual allows %d MiB", most)
 	}
 }

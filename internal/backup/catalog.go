@@ -111,11 +111,7 @@ func expired(all []Entry, safe string, keep time.Duration) (names []string) {
 // foreignUpload returns a backup of another cluster that is no older than the one before the named one. Older
 // ones prove nothing, because a restored cluster keeps the prefix of its source.
 func foreignUpload(all []Entry, name string) (foreign Entry) {
-	i := slices.IndexFunc(all, func(e Entry) bool { return e.Name == name })
-	if i < 0 {
-		return Entry{}
-	}
-	previous := newestOf(all[:i], all[i].Cluster)
+	previous := before(all, name)
 	for _, e := range all {
 		if previous.Name != "" && e.Cluster != previous.Cluster && !e.Uploaded.Before(previous.Uploaded) {
 			foreign = e
@@ -134,12 +130,11 @@ func newestOf(all []Entry, clusterID string) (newest Entry) {
 	return newest
 }
 
-// before returns the whole backup that precedes the named one, or one without a name. The first backup of a
-// restored cluster follows the last of its source.
+// before returns the whole backup of the same cluster that precedes the named one, or one without a name.
 func before(all []Entry, name string) Entry {
 	i := slices.IndexFunc(all, func(e Entry) bool { return e.Name == name })
 	if i < 0 {
 		return Entry{}
 	}
-	return cmp.Or(newestOf(all[:i], all[i].Cluster), newestOf(all, all[i].Source))
+	return newestOf(all[:i], all[i].Cluster)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"limitd/internal/base/socket"
+	"limitd/internal/store/data"
 )
 
 var errAbandoned = errors.New("the client has hung up before its answer")
@@ -22,11 +23,11 @@ var errAbandoned = errors.New("the client has hung up before its answer")
 type presence struct {
 	since            time.Time
 	lastOpen, closed atomic.Int64 // ns: when the connection was last seen open, and first seen closed
-	left             bool         // it has given up on this batch or an earlier one, and was counted
+	left             bool         // it has given up, which holds for the rest of the session
 }
 
 func (p *presence) begin(now time.Time) {
-	if p.left { // its further commands were waiting behind that batch
+	if p.left { // the times stay, so that gaveUp is true for the commands behind that batch too
 		return
 	}
 	p.since = now
@@ -72,11 +73,19 @@ func (s *session) abandoned() bool {
 }
 
 // followUps finish an earlier call, and charge nothing more if they are repeated. Without them, a counter would
-// never expire, a lockout would stay, or a hold would be free. Libraries send some other commands along with them.
-var (
-	followUps  = strings.Fields("expire pexpire expireat pexpireat del unlink hdel srem zrem rl.reset rl.commit rl.cancel rl.renew")
-	companions = strings.Fields("multi exec select get mget hget hgetall exists ttl pttl scard zcard")
-)
+// never expire, a lockout would stay, or a hold would be free.
+var followUps = strings.Fields("expire pexpire expireat pexpireat del unlink hdel srem zrem rl.reset rl.commit rl.cancel rl.renew")
+
+// companions charge nothing, so a batch of follow-ups may have them too.
+var companions = func() []string {
+	names := strings.Fields("multi exec select ping quit exists type ttl pttl rl.peek")
+	for _, c := range data.Commands {
+		if c.Access == data.Reads {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}()
 
 // onlyFollowUps reports whether a batch has a follow-up, and nothing that could be charged.
 func onlyFollowUps(commands []byte) (found bool) {

@@ -69,7 +69,7 @@ func TestClientGivesUpBehindUnreadCommands(t *testing.T) {
 
 // The late call is answered, but by then its client has gone.
 func TestCallsBehindALateOneAreAbandoned(t *testing.T) {
-	for behind, count := range map[string]string{"INCR k,INCR k": ":2", "DEL k": ":0"} {
+	for behind, count := range map[string]string{"INCR k,INCR k": ":2", "DEL k": ":0", "ZSCORE z m,PING,DEL k,QUIT": ":0"} {
 		simulate(t, nil, func(t *testing.T, r *rig) {
 			c := r.dial(r.addr)
 			c.do("INCR k", ":1")

@@ -109,7 +109,7 @@ func (j *joiner) checkSameCluster(own string) error {
 	}
 	through := client.Redact(j.member.Addr)
 	if err != nil {
-		j.log.Warn("starting as a cluster of one, because --join leads to no leader", "through", through, "reason", err)
+		j.log.Warn("starting as a cluster of one, because the cluster at --join cannot be identified", "through", through, "reason", err)
 		return nil
 	}
 	if other.Cluster == own || other.Source == own {

@@ -34,7 +34,6 @@ func (s *server) logStatus(ctx context.Context, log *slog.Logger, every time.Dur
 			"memory_percent", 100*s.node.FSM().Table().Used()/cmp.Or(maxMemory, 1<<62),
 			"backup_age_seconds", int64(backupAge.Seconds()),
 			"clock_drift_seconds", st.Drift.Abs().Round(time.Millisecond).Seconds(),
-			"logged_errors", s.loggedErrors.Swap(0),
 			"calls", calls-min(lastCalls, calls),
 			"errors", failed-min(lastErrors, failed))
 		lastCalls, lastErrors = calls, failed

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"sync/atomic"
 	"time"
 )
 
@@ -32,29 +31,4 @@ func Always(log *slog.Logger, msg string, args ...any) {
 	r := slog.NewRecord(time.Now(), slog.LevelInfo, msg, 0)
 	r.Add(args...)
 	log.Handler().Handle(context.Background(), r)
-}
-
-// CountErrors returns a logger that also adds each record of level ERROR to count.
-func CountErrors(log *slog.Logger, count *atomic.Uint64) *slog.Logger {
-	return slog.New(errorCounter{log.Handler(), count})
-}
-
-type errorCounter struct {
-	slog.Handler
-	count *atomic.Uint64
-}
-
-func (h errorCounter) Handle(ctx context.Context, r slog.Record) error {
-	if r.Level >= slog.LevelError {
-		h.count.Add(1)
-	}
-	return h.Handler.Handle(ctx, r)
-}
-
-func (h errorCounter) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return errorCounter{h.Handler.WithAttrs(attrs), h.count}
-}
-
-func (h errorCounter) WithGroup(name string) slog.Handler {
-	return errorCounter{h.Handler.WithGroup(name), h.count}
 }

@@ -42,6 +42,7 @@ type exact struct {
 func (s *Stores) newExact(ctx context.Context, v *survey, o Options) *exact {
 	e := &exact{board: s.board, keys: map[int]map[string]bool{}}
 	e.Options = redisimport.Options{Source: s.source, Target: s.limitd, Match: o.Exact, Cell: o.Cell, Replace: true, Mirrored: true, Protect: !v.trustsRedis()}
+	e.Incomplete = v.Incomplete
 	if len(o.Exact) == 0 {
 		return e
 	}
@@ -74,7 +75,7 @@ func (e exact) run(ctx context.Context) (redisimport.Report, error) {
 		}
 		if r.Kept > 0 {
 			return sum, fmt.Errorf("--exact would delete %d keys that only limitd has; %s; if Redis may have lost them, import with --replace and switch without --exact",
-				r.Kept, redisimport.AcceptRedis)
+				r.Kept, redisimport.AdviseOnRedis(e.Incomplete))
 		}
 		e.keys[db] = r.Found
 		sum.Scanning += r.Scanning

@@ -22,8 +22,8 @@ const (
 	importAgain = "import with --replace, and if the difference returns, look for an instance that bypasses the proxies"
 	pruneThem   = "unless another application owns them, import with --replace --prune"
 	useExact    = "import with --replace, and if the difference returns, cover them with --exact"
-	keepLimitd  = redisimport.AcceptRedis + "; if Redis has lost keys, limitd has the better counts, and a switch without --exact keeps them"
-	chooseStore = redisimport.AcceptRedis + "; otherwise a forced switch to limitd keeps its values"
+	keepLimitd  = "limitd has the better counts if Redis has lost them, and a switch without --exact keeps them"
+	chooseStore = "a forced switch to limitd keeps its values"
 )
 
 // findings describes each lasting difference. While Redis answers, the advice depends on survey.trustsRedis.
@@ -55,6 +55,10 @@ func (r *Report) judge(db int, s *redisimport.Sample) {
 			continue
 		}
 		text := fmt.Sprintf("%s %s, such as %s", share(keys), f.text, examples(keys, s.Imported))
+		advice := f.otherwise
+		if advice == keepLimitd || advice == chooseStore {
+			advice = redisimport.AdviseOnRedis(r.survey.Incomplete) + "; " + advice
+		}
 		switch {
 		case r.survey.Limitd:
 			r.object(Warning, "%s", text)
@@ -65,9 +69,9 @@ func (r *Report) judge(db int, s *redisimport.Sample) {
 		case r.survey.trustsRedis():
 			r.object(NeedsForce, "%s; %s", text, f.trusted)
 		case f.Difference == redisimport.RedisLacks, f.Difference == redisimport.Ahead: // the switch brings those counts back
-			r.object(Warning, "%s; %s", text, f.otherwise)
+			r.object(Warning, "%s; %s", text, advice)
 		default:
-			r.object(NeedsForce, "%s; %s", text, f.otherwise)
+			r.object(NeedsForce, "%s; %s", text, advice)
 		}
 	}
 	if len(unimported) > 0 {

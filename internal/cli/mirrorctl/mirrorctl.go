@@ -150,6 +150,7 @@ func GuardImport(ctx context.Context, o *redisimport.Options) error {
 	o.Fence = v.fence(v.Number, request.FenceRedis)
 	o.Mirrored = len(v.proxies) > 0
 	o.Protect = !v.trustsRedis()
+	o.Incomplete = v.Incomplete
 	return nil
 }
 

@@ -116,7 +116,7 @@ func (c *remote) importRedis(cmd *cobra.Command, o redisimport.Options) error {
 		return fmt.Errorf("the import is incomplete, and can be repeated with --replace while Redis answers the application: %w", failed)
 	case report.Kept > 0:
 		return fmt.Errorf("--prune has deleted nothing: limitd has answered, and has %d matching keys that Redis lacks; %s; if Redis may have lost them, leave --prune out",
-			report.Kept, redisimport.AcceptRedis)
+			report.Kept, redisimport.AdviseOnRedis(o.Incomplete))
 	case len(report.Unmatched) > 0:
 		return fmt.Errorf("no key in database %d of the source matches %s", o.Source.DB, strings.Trim(fmt.Sprintf("%q", report.Unmatched), "[]"))
 	case report.Skipped > 0:

@@ -50,6 +50,8 @@ type Options struct {
 	// Protect is for a limitd that has answered in place of the source, which may have lost counts. Prune then deletes
 	// nothing unless all such keys expire soon. Unless KeysOnly is set, a key is skipped if limitd may have its better count.
 	Protect bool
+	// Incomplete says that the proxies have seen the source miss calls or lose keys. It changes only the advice.
+	Incomplete bool
 
 	// Known, if set, replaces the scan of the source. These keys are copied, and the matching ones that limitd has.
 	Known map[string]bool
@@ -271,7 +273,7 @@ func (r *run) importKeys(ctx context.Context, from *reader, keys []string) error
 		return sourceError(from.addr, err)
 	}
 	if r.Protect && !r.KeysOnly {
-		if err := (Pair{from: from, to: r.to}).skipBetter(ctx, entries); err != nil {
+		if err := (Pair{from: from, to: r.to}).skipBetter(ctx, entries, r.Incomplete); err != nil {
 			return err
 		}
 	}

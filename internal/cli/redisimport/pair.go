@@ -187,21 +187,23 @@ func (p Pair) differences(ctx context.Context, keys []string, matters func(Diffe
 	return all, nil
 }
 
-// AcceptRedis is the first advice for any difference after going back. A higher number in limitd proves
-// nothing, because the application may since have spent credits or lifted a lockout.
-const AcceptRedis = "if Redis has stayed healthy, accept its counts with `limitd mirror switch URL redis --force`, and import with --replace --prune"
-
-// reasonBetter is why Options.Protect skips a key.
-const reasonBetter = "limitd has answered, and has a higher count, a longer TTL or another value; " + AcceptRedis +
-	"; if Redis may have lost counts, a switch without --exact keeps those of limitd"
+// AdviseOnRedis begins the advice for a difference after going back. A higher number in limitd proves nothing, because
+// the application may since have spent credits or lifted a lockout. incomplete is as in [Options].
+func AdviseOnRedis(incomplete bool) string {
+	if incomplete {
+		return "Redis has missed calls or lost keys while limitd answered"
+	}
+	return "if Redis has stayed healthy, accept its counts with `limitd mirror switch URL redis --force`, and import with --replace --prune"
+}
 
 // skipBetter skips the keys of which limitd may have the better value.
-func (p Pair) skipBetter(ctx context.Context, entries []*entry) error {
+func (p Pair) skipBetter(ctx context.Context, entries []*entry, incomplete bool) error {
 	mayBeBetter := func(d Difference) bool { return d == Ahead || d == SlightlyAhead || d == Unlike || d == NoTTLInRedis }
 	found, err := p.differences(ctx, pendingKeys(entries), mayBeBetter)
 	for _, e := range entries {
 		if found[e.key] != "" {
-			e.skip(reasonBetter)
+			e.skip("limitd has answered, and has a higher count, a longer TTL or another value; %s; "+
+				"a switch without --exact keeps the counts that Redis may have lost", AdviseOnRedis(incomplete))
 		}
 	}
 	return err

@@ -21,21 +21,21 @@ func (r *run) recopies() bool {
 	return r.Mirrored && r.Replace
 }
 
-// recopy corrects the keys of r.written.
+// recopy corrects the keys that the import has written from a node. Options.Protect applies here too, because
+// Redis may have evicted a key since its first copy.
 func (r *run) recopy(ctx context.Context, from *reader) error {
-	again := *r
-	again.report = &Report{} // each key has been counted
-	again.Protect = false    // limitd's own counts of these keys are already overwritten
-	r.written = nil
+	report := r.report
+	r.report = &Report{} // each key has been counted
+	defer func() { r.report, r.written = report, nil }()
 	pair := Pair{from: from, to: r.to, strict: true}
 	for range maxRecopies {
-		raced, err := pair.differences(ctx, again.written, func(Difference) bool { return true })
+		raced, err := pair.differences(ctx, r.written, func(Difference) bool { return true })
 		if err != nil || len(raced) == 0 {
 			return err
 		}
-		again.written = nil
+		r.written = nil // importKeys adds those of this round
 		for keys := range slices.Chunk(slices.Collect(maps.Keys(raced)), batchKeys) {
-			if err := again.importKeys(ctx, from, keys); err != nil {
+			if err := r.importKeys(ctx, from, keys); err != nil {
 				return err
 			}
 		}
