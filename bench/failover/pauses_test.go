@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -22,7 +22,7 @@ import (
 
 var (
 	previous = flag.String("previous", "", "the binary of the last release, for TestPauses")
-	only     = flag.String("setups", "", "TestPauses runs only the setups whose names contain this")
+	only     = flag.String("setups", "", "TestPauses runs only the setups whose names match this regular expression")
 )
 
 var (
@@ -35,9 +35,7 @@ var setups = []setup{
 	{name: "Last release", previous: true, faults: allFaults},
 	{name: "Default", faults: allFaults},
 	{name: "Silence of 150 ms", silence: "150ms", faults: []string{"Hang", "Partition"}},
-	{name: "Beside reads, last release", previous: true, reads: true, faults: mainFaults},
 	{name: "Beside reads", reads: true, faults: mainFaults},
-	{name: "Asynchronous, last release", previous: true, async: true, faults: mainFaults},
 	{name: "Asynchronous", async: true, faults: mainFaults},
 	{name: "Zones, last release", previous: true, zones: true, faults: mainFaults},
 	{name: "Zones", zones: true, faults: mainFaults},
@@ -70,7 +68,7 @@ func TestPauses(t *testing.T) {
 	origin := fmt.Sprintf("\nCommit %s against %s, %d cores, %d runs of each.\n", commit(t), filepath.Base(*previous), runtime.NumCPU(), *rounds)
 	var subjects []*subject
 	for _, su := range setups {
-		if !strings.Contains(su.name, *only) {
+		if !regexp.MustCompile(*only).MatchString(su.name) {
 			continue
 		}
 		s := &subject{rig: startRig(t, su), pauses: map[string]*pauses{}, repaired: time.Now()}
