@@ -98,6 +98,10 @@ func TestLowDisksRefuseChargesUntilThereIsRoom(t *testing.T) {
 			for _, nd := range low {
 				disks[nd].fill(belowFloor)
 			}
+			// Each node looks at the disks once a second. Until it has, it may take over from a leader that refuses, and admit.
+			for _, nd := range c.Nodes {
+				framework.Eventually(t, 15*time.Second, nd.ID+" knows of the low disks", func() bool { return nd.Client.InfoFields()["disk_low"] == "1" })
+			}
 			for _, nd := range c.Nodes {
 				framework.Eventually(t, 15*time.Second, nd.ID+" refuses charges", func() bool {
 					_, err := nd.Client.Throttle("new:"+tt.name, 1_000_000, 1, 3600, 1)
