@@ -20,6 +20,9 @@ import (
 
 // links are the proxies between one client and all nodes.
 type links struct {
+	// owner keeps the ports. A client retries its settlements after its scenario, and must not reach another test's server.
+	owner *testing.T
+
 	mu       sync.Mutex
 	fault    string // "", "silent", "cut" or "untrusted"
 	lose     []byte // the reply to the next request with this text is dropped
@@ -38,7 +41,7 @@ type linkRequest struct {
 // listen returns the address of a new proxy to a listener of a node.
 func (l *links) listen(t *testing.T, to *framework.Node, upstream string) string {
 	t.Cleanup(func() { l.set("cut") })
-	return nettest.Start(t, func(down net.Conn) { l.serve(down, to, upstream) })
+	return nettest.Start(l.owner, func(down net.Conn) { l.serve(down, to, upstream) })
 }
 
 // set changes the fault and ends all connections.

@@ -98,12 +98,13 @@ func Play(t *testing.T, scenarios []json.RawMessage, dir string, command ...stri
 	})
 	address := framework.Addr(framework.ReservePorts(t, 1)[0])
 	driver := framework.LaunchProgram(t, command[0], []string{"PORT=" + framework.PortOf(address)}, dir, "the driver", command[1:]...)
+	defer driver.Kill() // before the links give up their ports
 	framework.AwaitHTTP(t, "http://"+address, 404, "")
 
 	var running sync.WaitGroup // they mostly wait, so -parallel need not limit them
 	var alone []func()
 	for _, raw := range scenarios {
-		run := &scenarioRun{cluster: c, driver: "http://" + address, key: "k" + strings.ToLower(rand.Text())}
+		run := &scenarioRun{links: links{owner: t}, cluster: c, driver: "http://" + address, key: "k" + strings.ToLower(rand.Text())}
 		day := func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) }
 		in := json.NewDecoder(strings.NewReader(strings.NewReplacer("$K", run.key, "$YESTERDAY", day(1), "$LAST_WEEK", day(7)).Replace(string(raw))))
 		in.DisallowUnknownFields()
@@ -265,9 +266,13 @@ func (r *scenarioRun) used(t *testing.T, policy, user, want any) error {
 func scriptedProvider(t *testing.T, answers [][]any) (url string, stop func()) {
 	var mu sync.Mutex
 	var resume time.Time
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		mu.Lock()
 		defer mu.Unlock()
+		if r.Method != "GET" || r.URL.Path != "/" {
+			t.Errorf("the provider got a request for another server: %s %s from %s", r.Method, r.URL, r.UserAgent())
+			return
+		}
 		if len(answers) == 0 || time.Now().Before(resume) {
 			t.Error("the provider got a request too many, or one during its pause")
 			return
