@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"runtime"
 	"testing"
 	"time"
 
@@ -17,7 +18,7 @@ var (
 	clients   = flag.Int("clients", 10_000, "clients of all proxies together")
 	proxies   = flag.Int("proxies", 20, "proxies")
 	rate      = flag.Int("rate", 2000, "calls a second of all clients together")
-	sidecars  = flag.Int("sidecars", 2000, "proxies that each have one client, which calls every four seconds")
+	sidecars  = flag.Int("sidecars", min(2000, 500*runtime.NumCPU()), "proxies that each have one client, which calls every four seconds")
 	pace      = flag.Duration("pace", 0, "between a node's return and the next fault in TestSidecars, like the chart's minReadySeconds; 0: until the proxies have reconnected")
 	settle    = flag.Duration("settle", 6*time.Second, "time under load after each fault, and of each stream")
 	direct    = flag.Int("direct", 4000, "TLS clients that reconnect to the leader at once")

@@ -89,6 +89,7 @@ func (c secureCluster) startSidecars(t *testing.T) (all []*client) {
 }
 
 // Thousands of proxies that seldom call hide each single fault, and let the cluster come back from a lost quorum.
+// They share the nodes' cores, so a small machine runs fewer. A node gets handshakes at the same rate, for a shorter time.
 func TestSidecars(t *testing.T) {
 	old := lastRelease(t)
 	// A proxy has one thread by default, and a node of the ECS template has one core.
@@ -96,6 +97,7 @@ func TestSidecars(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	c := startSecureCluster(t, old)
 	all := c.startSidecars(t)
+	t.Logf("%d proxies on %d cores", len(all), runtime.NumCPU())
 	perSecond := len(all) / int(callEvery.Seconds())
 	// The nodes and all proxies share this machine's cores, so it needs many seconds for one node's handshakes.
 	c.failOneAtATime(t, all, perSecond, func() {
