@@ -51,7 +51,7 @@ func LaunchProgram(t testing.TB, bin string, env []string, dir, name string, arg
 		if p.Running() {
 			p.Kill()
 		}
-		if t.Failed() {
+		if testenv.Failed(t) {
 			t.Logf("%s printed:\n%s", name, Tail(p.Out.String(), 40))
 		}
 	})

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/testenv"
 )
 
 const (
@@ -51,7 +53,7 @@ kubectl create namespace %[2]s
 kubectl label namespace %[2]s pod-security.kubernetes.io/enforce=restricted
 kubectl wait --for=create serviceaccount/default`, state("kubeconfig"), ns.name))
 	t.Cleanup(func() {
-		if t.Failed() {
+		if testenv.Failed(t) {
 			out, _ := ns.try(`set +e; kubectl get pods,pvc,jobs -o wide; kubectl get events --sort-by=.lastTimestamp | tail -n 25
 for pod in $(kubectl get pods -o name); do echo "== $pod"; kubectl logs --request-timeout=5s --tail=20 $pod; done`)
 			t.Log(out)

@@ -32,7 +32,7 @@ func awaitNodes(t *testing.T, at *framework.Node, statuses string, quorum bool, 
 	t.Helper()
 	var stdout string
 	defer func() {
-		if t.Failed() {
+		if testenv.Failed(t) {
 			t.Log(stdout)
 		}
 	}()

@@ -14,6 +14,7 @@ import (
 
 	"limitd/e2e/framework"
 	"limitd/internal/base/shards"
+	"limitd/internal/testutil/testenv"
 )
 
 // rig is a sharded site behind relays, with a witness.
@@ -168,7 +169,7 @@ func (r *rig) checkSettled(all []*shard, owners ...int) {
 		r.t.Errorf("the shards store %d keys, want %d", keys, want)
 	}
 	r.run("shard", "list", "--addr", all[len(all)-1].addr)
-	if r.t.Failed() {
+	if testenv.Failed(r.t) {
 		r.t.FailNow()
 	}
 }

@@ -22,6 +22,8 @@ func TestVerdictsOnBadResults(t *testing.T) {
 		{"none", 0, 0, 0, admitted, "passed", "passed"},
 		{"slow before the deadline", 0, 100, 300 * ms, admitted, "passed", "failed"},
 		{"45% slow after it", 240, 90, 300 * ms, admitted, "failed", "failed"},
+		{"one over a second", 0, 1, 1100 * ms, admitted, "passed", "failed"},
+		{"eight below a second", 0, 8, 900 * ms, admitted, "passed", "passed"},
 		{"all a little slow", 0, 440, 60 * ms, admitted, "failed", "failed"},
 		{"failed open before the deadline", 0, 1, 12 * ms, failedOpen, "passed", "failed"},
 		{"failed open after it", 300, 1, 12 * ms, failedOpen, "failed", "failed"},

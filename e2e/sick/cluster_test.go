@@ -17,6 +17,7 @@ import (
 	"limitd/e2e/framework"
 	"limitd/e2e/internal/fixture"
 	"limitd/internal/testutil/testcert"
+	"limitd/internal/testutil/testenv"
 	"limitd/jepsen/lab"
 )
 
@@ -144,7 +145,7 @@ func (c *cluster) heal() {
 }
 
 func (c *cluster) close() {
-	if c.t.Failed() {
+	if testenv.Failed(c.t) {
 		for _, n := range c.nodes {
 			text, _ := io.ReadAll(n.Log())
 			c.t.Logf("%s printed:\n%s", n.ID(), framework.Tail(string(text), 40))

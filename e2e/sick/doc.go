@@ -11,8 +11,9 @@
 //
 // Each handler waits for 10 ms, as it would for a database. An application is normal if every request
 // is decided, at most 2% take over 100 ms, and at most a quarter over 45 ms. It must stay normal while a
-// follower is sick. While the leader is, it must be normal for the -window that starts at the deadline
-// for recovery. [limitd/internal/testutil/timing] says what happens if the machine stalls.
+// follower is sick, and no request may then take over 1 s. While the leader is sick, it must be normal
+// for the -window that starts at the deadline for recovery.
+// [limitd/internal/testutil/timing] says what happens if the machine stalls.
 //
 // The nodes keep their data in memory where there is room, because they would otherwise share one disk.
 package sick

@@ -72,7 +72,11 @@ func (s sickness) judge(t testing.TB, app load, sick span, leads bool) {
 	checkRecovery(t, app, sick.from, normal)
 	if s.pauseOnly || !leads {
 		checkOutcomes(t, app.name, all, admitted, denied)
-		timing.Machine().CheckLatency(t, app.name, timing.Bound{Over: proxyTimeout}, all.spans()...)
+		longest := time.Second
+		if leads {
+			longest = proxyTimeout
+		}
+		timing.Machine().CheckLatency(t, app.name, timing.Bound{Over: longest}, all.spans()...)
 		return
 	}
 	checkOutcomes(t, app.name, all, admitted, denied, failedOpen)

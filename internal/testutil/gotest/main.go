@@ -1,6 +1,8 @@
 // Command gotest runs go test with its arguments, in which packages must begin with "./". It repeats
 // each inconclusive test alone, and fails if that is still inconclusive in its third run. It lists
 // the skipped, repeated and failed tests, which go test shows only among all other output.
+//
+// It marks each failure as final, unless the test has only missed a timed bound or lacks a prerequisite.
 package main
 
 import (
@@ -60,5 +62,9 @@ func goTest(w io.Writer, args []string) (*results, error) {
 		cmd.Process.Kill()
 		return r, err
 	}
-	return r, cmd.Wait()
+	err = cmd.Wait()
+	if err == nil && len(r.late) > 0 {
+		err = errors.New("a timed check has failed")
+	}
+	return r, err
 }

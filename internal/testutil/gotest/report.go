@@ -24,6 +24,16 @@ type testID struct{ pkg, name string }
 
 func (id testID) String() string { return id.pkg + " " + id.name }
 
+// parents returns the names of the tests that may contain this one. A subtest's own name can have slashes too.
+func (id testID) parents() (all []testID) {
+	for i, c := range id.name {
+		if c == '/' {
+			all = append(all, testID{id.pkg, id.name[:i]})
+		}
+	}
+	return all
+}
+
 // only returns the arguments of go test that run this test alone, with the flags in args.
 func (id testID) only(args []string) []string {
 	flags := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return strings.HasPrefix(arg, "./") || arg == id.pkg })
@@ -38,6 +48,8 @@ type results struct {
 	running        map[string]map[string][]string // the output of unfinished tests, by package and name
 	ended          map[testID]bool
 	doubts         map[testID]string // a test's last inconclusive check
+	late           map[testID]bool   // a timed check has failed
+	failedBelow    map[testID]bool   // a subtest has failed
 	passed, failed int
 	large          int // the tests that [testenv.Large] has left out
 	skipped        []string
@@ -46,7 +58,10 @@ type results struct {
 }
 
 func newResults(w io.Writer, args []string) *results {
-	return &results{w: w, args: args, running: map[string]map[string][]string{}, ended: map[testID]bool{}, doubts: map[testID]string{}}
+	return &results{
+		w: w, args: args, running: map[string]map[string][]string{},
+		ended: map[testID]bool{}, doubts: map[testID]string{}, late: map[testID]bool{}, failedBelow: map[testID]bool{},
+	}
 }
 
 // report prints each package's result and the output of failed tests, or of all tests with -v. It ends
@@ -84,6 +99,7 @@ func (r *results) packageEvent(e event) {
 	if e.Action == "fail" { // after a timeout or a crash, some tests have no result
 		for _, test := range slices.Sorted(maps.Keys(r.running[e.Package])) {
 			fmt.Fprint(r.w, strings.Join(r.running[e.Package][test], ""))
+			fmt.Fprintf(r.w, "%s%v has not ended\n", testenv.FinalMark, testID{e.Package, test})
 		}
 	}
 	if e.Output != "PASS\n" && !strings.HasSuffix(e.Output, "[no test files]\n") {
@@ -104,6 +120,9 @@ func (r *results) testEvent(e event) {
 		if _, problem, found := strings.Cut(e.Output, testenv.InconclusiveMark); found {
 			r.doubts[id] = strings.TrimSpace(problem)
 		}
+		if strings.Contains(e.Output, ": "+testenv.LateMark) {
+			r.late[id] = true
+		}
 	case "pass", "fail", "skip":
 		r.end(id, e.Action, tests[e.Test])
 		delete(tests, e.Test)
@@ -112,8 +131,21 @@ func (r *results) testEvent(e event) {
 
 func (r *results) end(id testID, action string, output []string) {
 	r.ended[id] = true
+	late, wrong := r.late[id], action == "fail" && r.isFinal(id, output)
+	for _, parent := range id.parents() {
+		r.failedBelow[parent] = r.failedBelow[parent] || action == "fail"
+		if late {
+			r.late[parent] = true
+		}
+	}
+	if late {
+		action = "fail"
+	}
 	if action == "fail" || slices.Contains(r.args, "-v") {
-		fmt.Fprint(r.w, strings.Join(resultFirst(output), ""))
+		fmt.Fprint(r.w, strings.Join(resultFirst(output, action), ""))
+	}
+	if wrong { // at once, so that an interruption cannot hide it
+		fmt.Fprintf(r.w, "%s%v\n", testenv.FinalMark, id)
 	}
 	_, doubted := r.doubts[id]
 	switch {
@@ -133,13 +165,23 @@ func (r *results) end(id testID, action string, output []string) {
 	}
 }
 
-// resultFirst moves the line that names a test above its messages, where go test has it.
-func resultFirst(output []string) []string {
+// isFinal reports whether a failed test has found something wrong. If a subtest has failed, that one decides.
+func (r *results) isFinal(id testID, output []string) bool {
+	return !r.failedBelow[id] && !strings.Contains(strings.Join(output, ""), testenv.MissingMark)
+}
+
+// resultFirst moves the line that names a test above its messages, where go test has it. For a test
+// that was only late, it also corrects that line.
+func resultFirst(output []string, action string) []string {
 	i := slices.IndexFunc(output, func(line string) bool { return strings.HasPrefix(line, "--- ") })
 	if i < 0 {
 		return output
 	}
-	return slices.Concat(output[i:i+1], output[:i], output[i+1:])
+	result := output[i]
+	if action == "fail" {
+		result = "--- FAIL" + result[len("--- PASS"):]
+	}
+	return slices.Concat([]string{result}, output[:i], output[i+1:])
 }
 
 // command returns the shell command that runs one test with the flags and the seed of this run.

@@ -27,8 +27,10 @@ func TestReportShowsAllThatDidNotPass(t *testing.T) {
 	const want = `a.go:1: undefined: x
 --- FAIL: TestWrong (0.00s)
     a_test.go:4: got 1, want 2
+FINAL: p TestWrong
 FAIL	p
 panic: test timed out
+FINAL: p TestHangs has not ended
 SKIPPED: p TestRoot: a_test.go:3: needs root
 FAILED: LIMITD_TEST_QUICK=1 RAPID_SEED=7 go test p -tags slow -count=1 -run '^TestWrong$'
 1 large tests are left to make test-full

@@ -127,6 +127,9 @@ func (r runner) detect(name string) (string, error) {
 func (r runner) testClean(d *defect.Defect, binary string, flags []string) (string, error) {
 	for n := 1; ; n++ {
 		out, err := r.test(d, binary, append([]string{"-test.v"}, flags...), testenv.RerunsEnv+"=1")
+		if err == nil && strings.Contains(out, testenv.LateMark) {
+			err = errors.New("a timed check has failed")
+		}
 		if err != nil || !strings.Contains(out, testenv.InconclusiveMark) {
 			return out, err
 		}

@@ -2,7 +2,8 @@
 //
 // A suite fails if its command fails, if a check stays inconclusive, or if it skips a test that
 // .ci/waivers does not name. With -keep, each attempt's result and log stay in DIR/COMMIT/SEED, and a
-// suite that has passed there does not run again.
+// suite that has passed there does not run again. Nor does one that has printed a line that begins with
+// "FINAL: ", as after a wrong count. That suite stays failed on the commit, with any seed.
 package main
 
 import (

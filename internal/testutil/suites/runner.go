@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 	"time"
 )
@@ -42,7 +43,7 @@ func queue(suites []string) <-chan string {
 
 func (r *runner) work(suites <-chan string, niceness string) {
 	for suite := range suites {
-		err := r.runUnlessPassed(suite, niceness)
+		err := r.runUnlessSettled(suite, niceness)
 		r.mu.Lock()
 		r.err = cmp.Or(r.err, err)
 		r.mu.Unlock()
@@ -55,10 +56,14 @@ func (r *runner) printf(format string, args ...any) {
 	fmt.Fprintf(r.out, format, args...)
 }
 
-func (r *runner) runUnlessPassed(suite, niceness string) error {
-	earlier, err := r.results.attempts(suite, r.results.seed)
-	if err != nil || hasPassed(earlier) {
+func (r *runner) runUnlessSettled(suite, niceness string) error {
+	earlier, err := r.results.attempts(suite)
+	if err != nil || slices.ContainsFunc(earlier, attempt.isFinal) {
 		return err
+	}
+	earlier = withSeed(earlier, r.results.seed)
+	if hasPassed(earlier) {
+		return nil
 	}
 	a := attempt{Suite: suite, Seed: r.results.seed, Number: 1, Result: interrupted}
 	if len(earlier) > 0 {

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // The results of an attempt.
@@ -30,6 +32,15 @@ type attempt struct {
 
 func hasPassed(attempts []attempt) bool {
 	return len(attempts) > 0 && attempts[len(attempts)-1].Result == passed
+}
+
+func withSeed(attempts []attempt, seed string) []attempt {
+	return slices.DeleteFunc(slices.Clone(attempts), func(a attempt) bool { return a.Seed != seed })
+}
+
+// isFinal reports whether the attempt has found a wrong result.
+func (a attempt) isFinal() bool {
+	return slices.ContainsFunc(a.Notes, func(note string) bool { return strings.HasPrefix(note, testenv.FinalMark) })
 }
 
 // store has the attempts on one commit, as SEED/SUITE.NUMBER.json and .log.
@@ -106,9 +117,9 @@ func (s *store) save(a attempt) error {
 	return os.WriteFile(s.path(a, ".json"), text, 0o644)
 }
 
-// attempts returns a suite's attempts in order, with one seed or, for "*", with all.
-func (s *store) attempts(suite, seed string) ([]attempt, error) {
-	paths, err := filepath.Glob(filepath.Join(s.dir, seed, suite+".*.json"))
+// attempts returns a suite's attempts with all seeds, in order.
+func (s *store) attempts(suite string) ([]attempt, error) {
+	paths, err := filepath.Glob(filepath.Join(s.dir, "*", suite+".*.json"))
 	if err != nil {
 		return nil, err
 	}
@@ -120,6 +131,11 @@ func (s *store) attempts(suite, seed string) ([]attempt, error) {
 		}
 		if err := json.Unmarshal(text, &all[i]); err != nil {
 			return nil, fmt.Errorf("%s is damaged; delete it: %w", path, err)
+		}
+		if all[i].Result == interrupted {
+			output, _ := os.ReadFile(s.path(all[i], ".log")) // there may be none yet
+			_, all[i].Notes = judge(suite, string(output), nil, nil)
+			all[i].Notes = slices.DeleteFunc(all[i].Notes, func(note string) bool { return !strings.HasPrefix(note, testenv.FinalMark) })
 		}
 	}
 	slices.SortFunc(all, func(a, b attempt) int { return cmp.Or(cmp.Compare(a.Seed, b.Seed), a.Number-b.Number) })

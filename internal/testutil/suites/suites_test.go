@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -90,6 +91,29 @@ func TestSecondRunDoesOnlyWhatHasNotPassed(t *testing.T) {
 	}
 }
 
+func TestAWrongResultIsFinalForItsCommit(t *testing.T) {
+	inProject(t, `suite_a() { echo $SEED >>out/ran; test -e out/fixed || echo 'FINAL: admitted 101 of 100'; }`)
+	args := []string{"-keep", "out", "-alone", "a"}
+	sh(t, "touch out/fixed")
+	want(t, true, "1 of 1", args...)
+	sh(t, "rm out/fixed")
+	want(t, false, "admitted 101 of 100", append(args, "-seed", "2")...)
+	sh(t, "touch out/fixed")
+	for _, seed := range []string{"1", "2", "3"} {
+		want(t, false, "a (final for this commit", append(args, "-seed", seed)...)
+	}
+
+	// As if Ctrl-C had come just after that line.
+	sh(t, `echo '{"Suite": "a", "Seed": "2", "Number": 1, "Result": "INTERRUPTED"}' >"$(echo out/*/2/a.1.json)"`)
+	want(t, false, "admitted 101 of 100", append(args, "-seed", "2")...)
+
+	sh(t, "git commit -qm second --allow-empty")
+	want(t, true, "1 of 1", args...)
+	if got := sh(t, "cat out/ran"); got != "1 2 1" {
+		t.Errorf("these seeds ran: %s", got)
+	}
+}
+
 func TestAPassBelongsToOneCommit(t *testing.T) {
 	inProject(t, `suite_a() { $CHANGE; }`)
 	args := []string{"-keep", "out", "-alone", "a"}
@@ -110,6 +134,26 @@ func TestPairsRunTogetherAfterTheOthers(t *testing.T) {
 		suite_b() { test -p out/pipe; timeout 60 cat out/pipe; }
 		suite_c() { test -p out/pipe; timeout 60 cp /dev/null out/pipe; }`)
 	want(t, true, "3 of 3", "-alone", "a", "-paired", "b c")
+}
+
+func TestPartsOfATierLeaveNoSuiteOut(t *testing.T) {
+	inProject(t, `make() { :; }; exec() { echo "$@"; }`) // so the script prints the command that it would run
+	for _, tier := range []string{"release-check", "nightly"} {
+		suites := func(part string) []string {
+			_, names, _ := strings.Cut(sh(t, "PART="+part+" .ci/suites "+tier), " -alone ")
+			return slices.Sorted(strings.FieldsSeq(strings.Replace(names, "-paired", "", 1)))
+		}
+		kubernetes, other := suites("kubernetes"), suites("other")
+		if len(kubernetes) != 1 || !strings.HasPrefix(kubernetes[0], "kubernetes") {
+			t.Errorf("%s: the part kubernetes has %q", tier, kubernetes)
+		}
+		if both := slices.Sorted(slices.Values(append(other, kubernetes...))); !slices.Equal(both, suites("")) {
+			t.Errorf("%s: the parts have %q, and the whole %q", tier, both, suites(""))
+		}
+	}
+	if got := sh(t, "PART=k8s .ci/suites nightly || echo $?"); !strings.HasSuffix(got, "or other 2") {
+		t.Errorf("an unknown part gives: %s", got)
+	}
 }
 
 func TestWaiverNeedsAReason(t *testing.T) {

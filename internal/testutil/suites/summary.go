@@ -9,13 +9,13 @@ import (
 )
 
 // summarize lists the attempts with this seed, and those with other seeds that did not pass.
-// It returns an error unless each suite's last attempt with this seed has passed.
+// It returns an error unless each suite's last attempt with this seed has passed, and none was final.
 func summarize(w io.Writer, results *store, suites []string, took time.Duration) error {
 	fmt.Fprintln(w, "== summary")
 	var open []string
 	failures := 0
 	for _, suite := range suites {
-		all, err := results.attempts(suite, "*")
+		all, err := results.attempts(suite)
 		if err != nil {
 			return err
 		}
@@ -27,7 +27,10 @@ func summarize(w io.Writer, results *store, suites []string, took time.Duration)
 				printAttempt(w, results, a)
 			}
 		}
-		if !hasPassed(slices.DeleteFunc(all, func(a attempt) bool { return a.Seed != results.seed })) {
+		switch {
+		case results.kept() && slices.ContainsFunc(all, attempt.isFinal):
+			open = append(open, suite+" (final for this commit; commit a fix)")
+		case !hasPassed(withSeed(all, results.seed)):
 			open = append(open, suite)
 		}
 	}

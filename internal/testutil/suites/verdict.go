@@ -44,7 +44,7 @@ func judge(suite, output string, exit error, waived waivers) (result string, not
 		switch mark {
 		case "RERUN":
 			notes = append(notes, line)
-		case "FAILED", "INCONCLUSIVE":
+		case "FAILED", "FINAL", "INCONCLUSIVE":
 			result = failed
 			notes = append(notes, line)
 		case "SKIPPED", "skipped":

@@ -14,6 +14,9 @@ import (
 
 const requireAll = "LIMITD_TEST_REQUIRE_ALL"
 
+// MissingMark ends the message with which [Missing] fails a test.
+const MissingMark = "(" + requireAll + " is set)"
+
 // Required reports whether a missing prerequisite is a failure.
 func Required() bool { return os.Getenv(requireAll) != "" }
 
@@ -22,7 +25,7 @@ func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	reason := fmt.Sprintf(format, args...)
 	if Required() {
-		t.Fatalf("%s (%s is set)", reason, requireAll)
+		t.Fatalf("%s %s", reason, MissingMark)
 	} else {
 		t.Skipf("NOT TESTED: %s", reason)
 	}

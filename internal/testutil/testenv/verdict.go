@@ -19,9 +19,15 @@ type verdict struct {
 	word string
 }
 
+// Name keeps [Late] from marking the real test.
+func (v *verdict) Name() string { return "" }
+
 func (v *verdict) Errorf(string, ...any) { v.word = "failed" }
 
 func (v *verdict) Logf(format string, _ ...any) {
+	if strings.HasPrefix(format, LateMark) {
+		v.word = "failed"
+	}
 	if v.word == "passed" && strings.HasPrefix(format, InconclusiveMark) {
 		v.word = "inconclusive"
 	}

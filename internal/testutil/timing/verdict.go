@@ -6,7 +6,7 @@
 //   - It passes if the requests met their bound as measured. No stall makes a check pass.
 //   - It is inconclusive if they would have met it without the stalls. A stall excuses only the
 //     requests that it overlaps. The test then runs again; see [testenv.Inconclusive].
-//   - Otherwise it fails.
+//   - Otherwise it fails; see [testenv.Late].
 package timing
 
 import (
@@ -133,7 +133,7 @@ func judge(t testing.TB, excess, excused int, problem string) {
 	t.Helper()
 	switch {
 	case excess > excused:
-		t.Errorf("%s; stalls of the machine explain %d", problem, excused)
+		testenv.Late(t, "%s; stalls of the machine explain %d", problem, excused)
 	case excess > 0:
 		testenv.Inconclusive(t, "%s; stalls of the machine explain %d", problem, excused)
 	}

@@ -39,8 +39,11 @@ func ciVerb(args []string) (int, error) {
 		if err != nil {
 			return unknown, err
 		}
-		if code == valid {
+		switch code {
+		case valid:
 			passed++
+		case invalid:
+			fmt.Printf("FINAL: jepsen %s has a violation\n", profile)
 		}
 	}
 	fmt.Printf("runs: %d passed, %d failed\n", passed, len(profiles)-passed)

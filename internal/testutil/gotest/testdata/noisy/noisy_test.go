@@ -22,6 +22,13 @@ func TestScript(t *testing.T) {
 		if strings.Contains(word, "noisy") {
 			testenv.Inconclusive(t, "late")
 		}
+		if strings.Contains(word, "late") {
+			testenv.Late(t, "too slow")
+		}
+		if strings.Contains(word, "missing") {
+			t.Setenv("LIMITD_TEST_REQUIRE_ALL", "1")
+			testenv.Missing(t, "needs a program")
+		}
 		if strings.Contains(word, "wrong") {
 			t.Error("a wrong count")
 		}
@@ -29,4 +36,7 @@ func TestScript(t *testing.T) {
 			t.SkipNow()
 		}
 	})
+	if strings.Contains(word, "miscount") {
+		t.Error("a wrong count after the subtest")
+	}
 }
