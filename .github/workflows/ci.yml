@@ -17,7 +17,7 @@ concurrency:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90 # two slow cores need about an hour without the cache
     container:
       image: golang:1.26-bookworm
       options: --privileged --init --shm-size 6g # the tests make network namespaces and loop devices
@@ -32,4 +32,11 @@ jobs:
         with:
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+          key: go-gate-${{ hashFiles('go.sum', 'Makefile') }}
+          restore-keys: go-gate-
       - run: .ci/run

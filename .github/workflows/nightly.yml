@@ -19,4 +19,13 @@ jobs:
     uses: ./.github/workflows/tier.yml
     with:
       tier: ${{ matrix.tier }}
+      part: other
       seed: ${{ github.run_number }}000 # some suites also use the seeds that follow
+
+  kubernetes:
+    if: vars.TEST_RUNNER != ''
+    uses: ./.github/workflows/tier.yml
+    with:
+      tier: nightly # includes the release check's tests
+      part: kubernetes
+      seed: ${{ github.run_number }}000

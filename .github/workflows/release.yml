@@ -1,6 +1,7 @@
 # For a tag such as v0.4.0: the image and the chart in the repository's registry, and the files of
 # `make dist` with SBOMs and SHA256SUMS in a draft release. Nothing is published unless the gate, the
-# release check and the vulnerability check pass.
+# release check and the vulnerability check pass. The Kubernetes suite runs only if the repository has a
+# runner for it, and the draft says whether it ran.
 # This file has been checked with actionlint, but has not run on GitHub.
 name: Release
 
@@ -20,9 +21,21 @@ jobs:
     uses: ./.github/workflows/tier.yml
     with:
       tier: release-check
+      part: other
+
+  kubernetes:
+    needs: tests
+    if: vars.TEST_RUNNER != ''
+    uses: ./.github/workflows/tier.yml
+    with:
+      tier: release-check
+      part: kubernetes
 
   dist:
-    needs: release-check
+    needs: [release-check, kubernetes]
+    if: >-
+      !cancelled() && needs.release-check.result == 'success' &&
+      (needs.kubernetes.result == 'success' || needs.kubernetes.result == 'skipped')
     permissions:
       contents: write
       packages: write
@@ -66,4 +79,7 @@ jobs:
       - name: Create a draft release
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "limitd ${GITHUB_REF_NAME#v}" --notes "See CHANGELOG.md."
+          KUBERNETES: >-
+            ${{ needs.kubernetes.result == 'success' && 'The Kubernetes suite has passed.' ||
+            '**The Kubernetes suite has not run for this release,** because no runner has cgroup v1.' }}
+        run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "limitd ${GITHUB_REF_NAME#v}" --notes "See CHANGELOG.md. $KUBERNETES"

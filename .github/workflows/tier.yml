@@ -1,4 +1,4 @@
-# Runs `make release-check` or `make nightly`, for release.yml and nightly.yml.
+# Runs a part of `make release-check` or `make nightly`, for release.yml and nightly.yml.
 # This file has been checked with actionlint, but has not run on GitHub.
 name: Tier
 
@@ -6,6 +6,9 @@ on:
   workflow_call:
     inputs:
       tier:
+        type: string
+        required: true
+      part: # kubernetes or other
         type: string
         required: true
       seed:
@@ -20,10 +23,11 @@ jobs:
     env:
       GOFLAGS: -buildvcs=false
       LIMITD_TEST_REQUIRE_ALL: "1"
+      PART: ${{ inputs.part }}
       SEED: ${{ inputs.seed }}
       TIER: ${{ inputs.tier }}
-    # The Kubernetes suites fail without cgroup v1, which ubuntu-24.04 lacks. See "Publishing" in CONTRIBUTING.md.
-    runs-on: ${{ vars.TEST_RUNNER || 'ubuntu-24.04' }}
+    # The Kubernetes suites need cgroup v1, which ubuntu-24.04 lacks. See "Publishing" in CONTRIBUTING.md.
+    runs-on: ${{ inputs.part == 'kubernetes' && vars.TEST_RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: 360
     container:
       image: golang:1.26-bookworm
@@ -53,10 +57,10 @@ jobs:
         uses: actions/cache/restore@v4
         with:
           path: test-results
-          key: ${{ inputs.tier }}-${{ github.run_id }}-${{ github.run_attempt }}
+          key: ${{ inputs.tier }}-${{ inputs.part }}-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: |
-            ${{ inputs.tier }}-${{ github.run_id }}-
-            ${{ inputs.tier }}-
+            ${{ inputs.tier }}-${{ inputs.part }}-${{ github.run_id }}-
+            ${{ inputs.tier }}-${{ inputs.part }}-
       - name: Drop the results of other commits
         run: |
           mkdir -p test-results
@@ -71,7 +75,7 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@v4
         with:
-          name: ${{ inputs.tier }}-${{ github.run_attempt }}
+          name: ${{ inputs.tier }}-${{ inputs.part }}-${{ github.run_attempt }}
           path: |
             test-results
             !test-results/corpus
