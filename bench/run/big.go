@@ -222,6 +222,10 @@ func restartBig(ctx context.Context, e *env) (*result, error) {
 		return nil, err
 	}
 	n := e.cluster.Other(leader)
+	// Otherwise its snapshot has only a part of the keys, and it answers before it has replayed the rest.
+	if err := saveAll(ctx, n); err != nil {
+		return nil, err
+	}
 	res := &result{name: fmt.Sprintf("restart with %s keys", thousands(float64(e.bigKeys))), unit: "s", bound: 15, stretch: 8, worst: true}
 	for _, end := range []func() error{n.Stop, n.Kill} {
 		if _, err := e.cluster.AwaitReady(ctx); err != nil {
