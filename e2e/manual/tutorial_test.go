@@ -77,17 +77,31 @@ func TestTutorialKeepsACount(t *testing.T) {
 	ask(step(6))
 }
 
-// TestReadmeWorksAsPasted runs the README's first commands, with other ports and the binary that is already built.
+// TestReadmeWorksAsPasted runs the README's commands, with other ports and the binary that is already built.
+// It pastes each block twice.
 func TestReadmeWorksAsPasted(t *testing.T) {
 	testenv.Program(t, "redis-cli")
-	port := framework.ReserveLocal(t, 4)
-	blocks := regexp.MustCompile("(?s)```sh\nmake -s build\n(.*?)```\n\n```text\n(.*?)```").FindStringSubmatch(framework.ReadText(t, "../../README.md"))
-	script := strings.NewReplacer("bin/limitd", framework.Binary, "6380", strconv.Itoa(port), "--proxy", fmt.Sprint("--proxy --port ", port+1)).Replace(blocks[1])
-	script = "trap 'kill $! 2>/dev/null' EXIT\n" + script + "wait"
-	shell := framework.LaunchProgram(t, "sh", []string{"LIMITD_ADDR=" + framework.Addr(port)}, t.TempDir(), "README", "-ec", script)
-	shell.Wait(2 * time.Minute)
-	want := strings.NewReplacer("43200", `43\d{3}`, "86400", `86\d{3}`).Replace(blocks[2]) // seconds may pass
-	if !regexp.MustCompile("^" + want + "$").MatchString(shell.Out.String()) {
-		t.Errorf("want:\n%s", blocks[2])
+	port, readme, dir := framework.ReserveLocal(t, 5), framework.ReadText(t, "../../README.md"), t.TempDir()
+	paste := func(script string) string {
+		script = strings.NewReplacer("bin/limitd", framework.Binary, "--proxy", fmt.Sprint("--proxy --port ", port+1), "6380", fmt.Sprint(port),
+			"6381", fmt.Sprint(port+1), "6384", fmt.Sprint(port+4), "7384", fmt.Sprint(port+1004)).Replace(script)
+		shell := framework.LaunchProgram(t, "sh", []string{"LIMITD_ADDR=" + framework.Addr(port)}, dir, "README", "-ec", "trap 'kill $! $cluster 2>/dev/null || :' EXIT\n"+script)
+		if code := shell.Wait(2 * time.Minute); code != 0 {
+			t.Fatalf("exit code %d from:\n%s", code, script)
+		}
+		return shell.Out.String()
+	}
+
+	blocks := regexp.MustCompile("(?s)```sh\nmake -s build\n(.*?)```\n\n```text\n(.*?)```").FindStringSubmatch(readme)
+	denials := "all members are caught up\n" + strings.Repeat("1,2,0,43200,86400\n", 4)
+	want := strings.NewReplacer("43200", `43\d{3}`, "86400", `86\d{3}`).Replace(blocks[2] + denials) // seconds may pass
+	if !regexp.MustCompile("^" + want + "$").MatchString(paste(blocks[1] + blocks[1])) {
+		t.Errorf("want:\n%s", blocks[2]+denials)
+	}
+
+	join := regexp.MustCompile("(?s)```sh\n(bin/limitd serve .*?)```").FindStringSubmatch(readme)[1]
+	out := paste("bin/limitd local --proxy >/dev/null &\ncluster=$!\nbin/limitd cluster wait\n" + join + join + "kill $cluster\nwait")
+	if n := strings.Count(out, "has left and is stopping"); n != 2 {
+		t.Errorf("the fourth node has left %d times, want 2", n)
 	}
 }
