@@ -10,6 +10,8 @@ const answers = {
   Redisson: "examples/clients/libraries",
   "find a leak": "docs/console",
   "backups S3": "docs/backup",
+  "upgrade is stuck": "deploy/helm/index",
+  "rotate the password": "deploy/aws/index",
   WAITAOF: "docs/durability",
 };
 
