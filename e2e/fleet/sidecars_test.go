@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -66,10 +67,10 @@ func hostProxies(nodes, caFile string, addrs []string) error {
 }
 
 // startSidecars returns the client of each new proxy.
-func (c secureCluster) startSidecars(t *testing.T) (all []*client) {
+func (c secureCluster) startSidecars(t *testing.T, n int) (all []*client) {
 	self, err := os.Executable()
 	testenv.Must(t, err)
-	for ports := range slices.Chunk(framework.ReservePorts(t, *sidecars), perHost) {
+	for ports := range slices.Chunk(framework.ReservePorts(t, n), perHost) {
 		args := []string{hostCommand, fixture.Addresses(c.Nodes...), c.ca.CertFile}
 		for _, port := range ports {
 			args = append(args, framework.Addr(port))
@@ -88,23 +89,33 @@ func (c secureCluster) startSidecars(t *testing.T) (all []*client) {
 	return all
 }
 
-// Thousands of proxies that seldom call hide each single fault, and let the cluster come back from a lost quorum.
-// They share the nodes' cores, so a small machine runs fewer. A node gets handshakes at the same rate, for a shorter time.
-func TestSidecars(t *testing.T) {
+// startWithSidecars starts the last release and n proxies. It also returns their calls a second.
+func startWithSidecars(t *testing.T, n int) (secureCluster, []*client, int) {
 	old := lastRelease(t)
 	// A proxy has one thread by default, and a node of the ECS template has one core.
 	t.Setenv("GOMAXPROCS", "1")
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	threads := runtime.GOMAXPROCS(1)
+	t.Cleanup(func() { runtime.GOMAXPROCS(threads) })
+	t.Logf("%d proxies on %d cores", n, runtime.NumCPU())
 	c := startSecureCluster(t, old)
-	all := c.startSidecars(t)
-	t.Logf("%d proxies on %d cores", len(all), runtime.NumCPU())
-	perSecond := len(all) / int(callEvery.Seconds())
+	return c, c.startSidecars(t, n), n / int(callEvery.Seconds())
+}
+
+// The chart does not wait for the proxies to reconnect. Its pace suffices for as many as docs/sizing.md says.
+func TestSidecarsAtTheChartsPace(t *testing.T) {
+	values := framework.ReadText(t, "../../deploy/helm/limitd/values.yaml")
+	pace, err := time.ParseDuration(regexp.MustCompile(`(?m)^minReadySeconds: (\d+)`).FindStringSubmatch(values)[1] + "s")
+	testenv.Must(t, err)
+	c, all, perSecond := startWithSidecars(t, *paced)
+	c.failOneAtATime(t, all, perSecond, func() { time.Sleep(pace) })
+}
+
+// Thousands of proxies that seldom call hide each single fault, and let the cluster come back from a lost quorum.
+// They share the nodes' cores, so a small machine runs fewer. A node gets handshakes at the same rate, for a shorter time.
+func TestSidecars(t *testing.T) {
+	c, all, perSecond := startWithSidecars(t, *sidecars)
 	// The nodes and all proxies share this machine's cores, so it needs many seconds for one node's handshakes.
 	c.failOneAtATime(t, all, perSecond, func() {
-		if *pace > 0 {
-			time.Sleep(*pace)
-			return
-		}
 		began := time.Now()
 		for _, nd := range c.Nodes {
 			for info(nd, "connected_clients") < int64(2*len(all)*95/100) {
@@ -125,14 +136,17 @@ func TestSidecars(t *testing.T) {
 	}
 	load, stop := startLoad(t, all, perSecond)
 	defer stop()
-	for _, nd := range c.Others(c.Others(c.Leader())[0]) {
+	lost := c.Others(c.Others(c.Leader())[0])
+	for _, nd := range lost {
 		nd.Kill()
 	}
 	time.Sleep(15 * time.Second) // all proxies have backed off
 	load.report(t, "the outage")
 	restarted := time.Now()
-	c.StartAll()
-	t.Logf("all nodes were ready after %v", time.Since(restarted).Round(time.Millisecond))
+	// As above, the cores have time for the handshakes of one node. In the simulator's TestFleet, both return.
+	for _, nd := range lost[:*returning] {
+		c.StartBuild(framework.Binary, nd)
+	}
 	time.Sleep(2 * *settle)
 	stop()
 	load.report(t, "the return")

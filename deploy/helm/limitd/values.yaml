@@ -76,7 +76,7 @@ resources:
 # How long a pod keeps serving after it leaves the Service. Needs Kubernetes 1.30; 0 turns it off.
 drainSeconds: 5
 
-# How long a restarted pod must be ready before the next one restarts. With thousands of proxies, set 60,
+# How long a restarted pod must be ready before the next one restarts. With over 500 proxies, set 60,
 # so that they have reconnected.
 minReadySeconds: 5
 
