@@ -99,6 +99,7 @@ func TestAdviceFollowsTheData(t *testing.T) {
 	proxy = s.startProxy()
 
 	s.await(1, `a lower count or TTL in limitd, such as "quota:1"; import with --replace`, status)
+	s.says(1, status, "Redis has missed calls") // although no compared key shows it
 	fill(t, s.cluster.Leader().Client, "quota:missed", 1, 1)
 	s.says(1, status, `"quota:missed1"; Redis has missed calls`) // so it does not advise accepting Redis
 	s.says(2, importQuotas+" --prune --dry-run", "Redis lacks; Redis has missed calls")

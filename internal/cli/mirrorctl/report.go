@@ -93,6 +93,9 @@ func newReport(v survey) *Report {
 func (s *Stores) checkData(ctx context.Context, r *Report, exact []string, possible bool) {
 	if possible {
 		err := s.compare(ctx, r, exact)
+		if err == nil && r.survey.Incomplete { // the samples may not have the keys that it concerns
+			r.Notes = append(r.Notes, "Redis has missed calls or lost keys while limitd answered. If you accept its counts, the next import loses those.")
+		}
 		if err == nil {
 			return
 		}

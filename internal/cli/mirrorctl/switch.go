@@ -217,7 +217,7 @@ func (s *Stores) ToRedis(ctx context.Context, force bool) (*Result, error) {
 		r.warn("the counts of Redis are accepted, so an import or --exact now overwrites and deletes those of limitd")
 	}
 	if next.Trusted && v.Incomplete {
-		r.warn("%s, so an import would lose those counts; limitd mirror status names their keys", redisimport.AdviseOnRedis(true))
+		r.warn("%s, so the next import loses the counts that only limitd has", redisimport.AdviseOnRedis(true))
 	}
 	if v.Limitd && !v.isFinished() {
 		s.warnOfLosses(ctx, v, err == nil, r)
