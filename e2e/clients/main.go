@@ -131,7 +131,7 @@ func test(ctx context.Context, o options, dir string, chosen []*client) error {
 		fmt.Print("\n", m.surprises())
 	}
 	if failed := m.failures(); len(failed) > 0 {
-		fmt.Println("FINAL: a client has got a wrong result")
+		fmt.Println("FINAL: a cell has failed")
 		return fmt.Errorf("%d of the cells failed:\n\n%s", len(failed), strings.Join(failed, "\n\n"))
 	}
 	if o.write != "" {

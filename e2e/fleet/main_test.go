@@ -19,7 +19,7 @@ var (
 	proxies   = flag.Int("proxies", 20, "proxies")
 	rate      = flag.Int("rate", 2000, "calls a second of all clients together")
 	sidecars  = flag.Int("sidecars", min(2000, 500*runtime.NumCPU()), "proxies that each have one client, which calls every four seconds")
-	returning = flag.Int("returning", 1, "nodes that return from the outage of TestSidecars, 1 or 2")
+	returning = flag.Int("returning", min(2, 1+runtime.NumCPU()/8), "nodes that return from the outage of TestSidecars, 1 or 2")
 	paced     = flag.Int("paced", 500, "such proxies in TestSidecarsAtTheChartsPace")
 	settle    = flag.Duration("settle", 6*time.Second, "time under load after each fault, and of each stream")
 	direct    = flag.Int("direct", 4000, "TLS clients that reconnect to the leader at once")

@@ -143,7 +143,7 @@ func TestSidecars(t *testing.T) {
 	time.Sleep(15 * time.Second) // all proxies have backed off
 	load.report(t, "the outage")
 	restarted := time.Now()
-	// As above, the cores have time for the handshakes of one node. In the simulator's TestFleet, both return.
+	// Few cores have time only for the handshakes of one node. In the simulator's TestFleet, both return.
 	for _, nd := range lost[:*returning] {
 		c.StartBuild(framework.Binary, nd)
 	}

@@ -24,6 +24,8 @@ func TestOnlyNoisyTestsRunAgain(t *testing.T) {
 		{"late,wrong good", 0, false, true},
 		{"late,miscount good", 0, false, true},
 		{"missing good", 0, false, false},
+		{"missing,miscount good", 0, false, true},
+		{"missing,wrong good", 0, false, true},
 	} {
 		script := filepath.Join(t.TempDir(), "script")
 		if err := os.WriteFile(script, []byte(c.runs), 0o600); err != nil {

@@ -165,10 +165,16 @@ func (r *results) end(id testID, action string, output []string) {
 	}
 }
 
-// isFinal reports whether a failed test has found something wrong. If a subtest has failed, that one decides.
+// isFinal reports whether a failed test has found something wrong. A failed subtest fails its parent too,
+// which is then judged only if it has logged something itself.
 func (r *results) isFinal(id testID, output []string) bool {
-	return !r.failedBelow[id] && !strings.Contains(strings.Join(output, ""), testenv.MissingMark)
+	if r.failedBelow[id] {
+		return slices.ContainsFunc(output, isMessage)
+	}
+	return !strings.Contains(strings.Join(output, ""), testenv.MissingMark)
 }
+
+func isMessage(line string) bool { return !strings.HasPrefix(strings.TrimSpace(line), "--- ") }
 
 // resultFirst moves the line that names a test above its messages, where go test has it. For a test
 // that was only late, it also corrects that line.

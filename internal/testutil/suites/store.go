@@ -134,7 +134,7 @@ func (s *store) attempts(suite string) ([]attempt, error) {
 		}
 		if all[i].Result == interrupted {
 			output, _ := os.ReadFile(s.path(all[i], ".log")) // there may be none yet
-			_, all[i].Notes = judge(suite, string(output), nil, nil)
+			_, all[i].Notes = judge(all[i].Suite, string(output), nil, nil)
 			all[i].Notes = slices.DeleteFunc(all[i].Notes, func(note string) bool { return !strings.HasPrefix(note, testenv.FinalMark) })
 		}
 	}

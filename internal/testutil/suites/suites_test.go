@@ -92,7 +92,7 @@ func TestSecondRunDoesOnlyWhatHasNotPassed(t *testing.T) {
 }
 
 func TestAWrongResultIsFinalForItsCommit(t *testing.T) {
-	inProject(t, `suite_a() { echo $SEED >>out/ran; test -e out/fixed || echo 'FINAL: admitted 101 of 100'; }`)
+	inProject(t, `suite_a() { echo $SEED >>out/ran; test -e out/fixed || echo 'FINAL: admitted 101 of 100'; }; suite_b() { true; }`)
 	args := []string{"-keep", "out", "-alone", "a"}
 	sh(t, "touch out/fixed")
 	want(t, true, "1 of 1", args...)
@@ -100,8 +100,9 @@ func TestAWrongResultIsFinalForItsCommit(t *testing.T) {
 	want(t, false, "admitted 101 of 100", append(args, "-seed", "2")...)
 	sh(t, "touch out/fixed")
 	for _, seed := range []string{"1", "2", "3"} {
-		want(t, false, "a (final for this commit", append(args, "-seed", seed)...)
+		want(t, false, "/2/a.1.log is final", append(args, "-seed", seed)...)
 	}
+	want(t, false, "/2/a.1.log is final", "-keep", "out", "-alone", "b")
 
 	// As if Ctrl-C had come just after that line.
 	sh(t, `echo '{"Suite": "a", "Seed": "2", "Number": 1, "Result": "INTERRUPTED"}' >"$(echo out/*/2/a.1.json)"`)

@@ -27,14 +27,18 @@ func summarize(w io.Writer, results *store, suites []string, took time.Duration)
 				printAttempt(w, results, a)
 			}
 		}
-		switch {
-		case results.kept() && slices.ContainsFunc(all, attempt.isFinal):
-			open = append(open, suite+" (final for this commit; commit a fix)")
-		case !hasPassed(withSeed(all, results.seed)):
+		if slices.ContainsFunc(all, attempt.isFinal) || !hasPassed(withSeed(all, results.seed)) {
 			open = append(open, suite)
 		}
 	}
 	fmt.Fprintf(w, "%d of %d suites have passed with SEED=%s. This run took %.0f s.\n", len(suites)-len(open), len(suites), results.seed, took.Seconds())
+	everySuite, err := results.attempts("*") // also those of other tiers
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(everySuite, attempt.isFinal); i >= 0 && results.kept() {
+		return fmt.Errorf("the failure in %s is final for this commit; commit a fix", results.path(everySuite[i], ".log"))
+	}
 	if len(open) > 0 {
 		return fmt.Errorf("not passed: %s", strings.Join(open, ", "))
 	}

@@ -24,7 +24,9 @@ func Required() bool { return os.Getenv(requireAll) != "" }
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	reason := fmt.Sprintf(format, args...)
-	if Required() {
+	if t.Failed() { // the mark would excuse the earlier failure
+		t.Fatalf("%s", reason)
+	} else if Required() {
 		t.Fatalf("%s %s", reason, MissingMark)
 	} else {
 		t.Skipf("NOT TESTED: %s", reason)

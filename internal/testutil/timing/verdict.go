@@ -113,6 +113,10 @@ func (stalls Stalls) CheckFailures(t testing.TB, problem string, failed ...Span)
 			excused++
 		}
 	}
+	if len(failed) > excused { // a broken promise, and not only a late answer
+		t.Errorf("%s; stalls of the machine explain %d", problem, excused)
+		return
+	}
 	judge(t, len(failed), excused, problem)
 }
 

@@ -25,12 +25,12 @@ func TestScript(t *testing.T) {
 		if strings.Contains(word, "late") {
 			testenv.Late(t, "too slow")
 		}
+		if strings.Contains(word, "wrong") {
+			t.Error("a wrong count")
+		}
 		if strings.Contains(word, "missing") {
 			t.Setenv("LIMITD_TEST_REQUIRE_ALL", "1")
 			testenv.Missing(t, "needs a program")
-		}
-		if strings.Contains(word, "wrong") {
-			t.Error("a wrong count")
 		}
 		if strings.Contains(word, "stopped") {
 			t.SkipNow()
