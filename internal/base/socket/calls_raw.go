@@ -26,3 +26,10 @@ func rawCall(number uintptr, fd int, b []byte, flags uintptr) (int, error) {
 	}
 	return int(n), nil
 }
+
+// pollNow reports whether an event has happened, without waiting. A signal interrupts it only if there is none.
+func pollNow(fd unix.PollFd) bool {
+	var now unix.Timespec
+	n, _, errno := syscall.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&fd)), 1, uintptr(unsafe.Pointer(&now)), 0, 0, 0)
+	return errno == 0 && n > 0
+}

@@ -46,9 +46,7 @@ func PeerClosed(nc net.Conn) bool {
 // PeerClosed implements the function of that name.
 func (c *Conn) PeerClosed() (closed bool) {
 	c.raw.Control(func(fd uintptr) {
-		fds := []unix.PollFd{{Fd: int32(fd), Events: osutil.PollHangUp}}
-		n, _ := unix.Poll(fds, 0) // a signal interrupts it only if there is no event
-		closed = n > 0
+		closed = pollNow(unix.PollFd{Fd: int32(fd), Events: osutil.PollHangUp})
 	})
 	return closed
 }
