@@ -179,13 +179,13 @@ func isMessage(line string) bool { return !strings.HasPrefix(strings.TrimSpace(l
 // resultFirst moves the line that names a test above its messages, where go test has it. For a test
 // that was only late, it also corrects that line.
 func resultFirst(output []string, action string) []string {
-	i := slices.IndexFunc(output, func(line string) bool { return strings.HasPrefix(line, "--- ") })
+	i := slices.IndexFunc(output, func(line string) bool { return !isMessage(line) })
 	if i < 0 {
 		return output
 	}
 	result := output[i]
 	if action == "fail" {
-		result = "--- FAIL" + result[len("--- PASS"):]
+		result = strings.NewReplacer("--- PASS", "--- FAIL", "--- SKIP", "--- FAIL").Replace(result)
 	}
 	return slices.Concat([]string{result}, output[:i], output[i+1:])
 }

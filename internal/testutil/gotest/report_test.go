@@ -44,6 +44,13 @@ FAILED: LIMITD_TEST_QUICK=1 RAPID_SEED=7 go test p -tags slow -count=1 -run '^Te
 	}
 }
 
+func TestALateSubtestIsShownAsFailed(t *testing.T) {
+	got := resultFirst([]string{"    a_test.go:1: LATE: slow\n", "    --- PASS: TestA/b (1s)\n"}, "fail")
+	if got[0] != "    --- FAIL: TestA/b (1s)\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestARunWithoutTestsFails(t *testing.T) {
 	if err := newResults(&strings.Builder{}, nil).report(strings.NewReader(`{"Action":"skip","Package":"p"}`)); err == nil {
 		t.Error("it passed")
