@@ -12,13 +12,18 @@ import (
 	"limitd/fsm"
 )
 
-// votesAsked gives the requests for a vote that n gets from now on.
-func votesAsked(t testing.TB, n *testNode) <-chan raft.RequestVoteRequest {
+// votesAsked gives the requests for a vote that n gets for a successor of leader. One from the leader's own
+// election may still be under way.
+func votesAsked(t testing.TB, n, leader *testNode) <-chan raft.RequestVoteRequest {
 	t.Helper()
 	seen := make(chan raft.Observation, 64)
 	eventually(t, n.cfg.ID+" to run raft", func() bool { return n.replica.Raft() != nil })
 	r := n.replica.Raft()
-	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool { _, ok := o.Data.(raft.RequestVoteRequest); return ok })
+	term := leader.replica.Raft().CurrentTerm()
+	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
+		req, ok := o.Data.(raft.RequestVoteRequest)
+		return ok && req.Term > term
+	})
 	r.RegisterObserver(o)
 	t.Cleanup(func() {
 		r.DeregisterObserver(o)
@@ -43,7 +48,7 @@ func TestLeaderWhoseDiskHangsHandsOver(t *testing.T) {
 		put(t, l, "before")
 		asked := make(chan raft.RequestVoteRequest, 64)
 		for _, n := range c.others(l) {
-			votes := votesAsked(t, n)
+			votes := votesAsked(t, n, l)
 			go func() { asked <- <-votes }()
 		}
 		release := disks[l].holdWrites()
@@ -88,7 +93,7 @@ func TestLeaderThatStopsItselfHandsOver(t *testing.T) {
 		put(t, l, "before")
 		asked := make(chan raft.RequestVoteRequest, 64)
 		for _, n := range c.others(l) {
-			votes := votesAsked(t, n)
+			votes := votesAsked(t, n, l)
 			go func() { asked <- <-votes }()
 		}
 		disks[l].failWrites(unix.EIO)
@@ -218,7 +223,7 @@ func TestLeadershipIsNotHandedOnAtOnce(t *testing.T) {
 		eventually(t, "it to lead again", l.Leading)
 		asked := make(chan raft.RequestVoteRequest, 64)
 		for _, n := range c.others(l) {
-			votes := votesAsked(t, n)
+			votes := votesAsked(t, n, l)
 			go func() { asked <- <-votes }()
 		}
 		release := disks[l].holdWrites()
