@@ -2,7 +2,8 @@
 //
 // A borrower never dials. If no connection is idle, it takes the first that is returned or that the pool
 // has opened meanwhile. So a borrower's deadline cancels no handshake, and a burst of borrowers does
-// not become a burst of handshakes.
+// not become a burst of handshakes. Spare connections, for which nobody waits, are opened at random times,
+// because all proxies want theirs at the same moment: when traffic begins, or a node returns.
 //
 // The borrower with the earliest deadline is served first. After a failover, the calls that have waited
 // longest for the old leader therefore do not queue behind newer ones.
@@ -81,6 +82,7 @@ type Pool[C Conn] struct {
 	dialed   time.Time     // when the last of them began
 	dialErr  error         // set during the pause after a failed dial
 	failures int           // of dials, in a row
+	planned  bool          // a spare connection is waiting for its time
 
 	overdue   map[C]time.Time // lent connections that have yet to answer a ping, and when that was sent
 	suspended time.Time       // last; a connection that was idle then is stale
@@ -310,18 +312,35 @@ func (p *Pool[C]) Tidy() {
 	p.grow()
 }
 
+func (p *Pool[C]) openSpare() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.planned = false
+	p.growTo(min(p.size()+1, p.cfg.Warm()))
+}
+
 // The methods below need p.mu.
 
-// grow starts the dials that are needed and allowed.
+// grow starts the dials that are needed and allowed. The first warm connection is no spare.
 func (p *Pool[C]) grow() {
+	p.growTo(min(1, p.cfg.Warm()))
+	if p.active && !p.planned && p.size() < p.cfg.Warm() && p.dialers == 0 {
+		p.planned = true
+		time.AfterFunc(rand.N(timers.Spare), p.openSpare)
+	}
+}
+
+func (p *Pool[C]) size() int { return len(p.idle) + len(p.lent) + p.dialers }
+
+// growTo dials for the waiters, and while the pool has fewer connections than least.
+func (p *Pool[C]) growTo(least int) {
 	for p.active && p.ctx.Err() == nil && len(p.overdue) == 0 {
 		dialers, starved := p.dialers, len(p.waiters) > 0 && len(p.lent) == 0
 		if stuck := dialers == 1 && p.dialErr == nil && time.Since(p.dialed) >= timers.Dropped; stuck && starved {
 			dialers = 0 // its packets may be lost, or a load balancer has led it to a node that hangs
 		}
-		size := len(p.idle) + len(p.lent) + p.dialers
-		needed := size < p.cfg.Warm() || len(p.waiters) > dialers
-		if !needed || size >= p.cfg.Max || dialers >= p.cfg.Dialers {
+		needed := p.size() < least || len(p.waiters) > dialers
+		if !needed || p.size() >= p.cfg.Max || dialers >= p.cfg.Dialers {
 			return
 		}
 		p.dialed = time.Now()

@@ -20,6 +20,7 @@ func (c *conn) Open() bool { return !c.closed.Load() }
 const (
 	handshake = 100 * time.Millisecond
 	tidyEvery = 5 * time.Second
+	warmUp    = timers.Spare + 4*handshake // for the two warm connections, and the pause after each
 )
 
 var errRefused = errors.New("refused")
@@ -63,7 +64,10 @@ func withPool(t *testing.T, test func(*rig)) {
 			}
 		}()
 		r.Resume()
-		r.want(time.Second, 2, 2)
+		r.want(warmUp, 2, 2)
+		for _, c := range []*conn{r.get(time.Second, nil), r.get(time.Second, nil)} {
+			r.Put(c) // so that neither needs a ping
+		}
 		test(r)
 	})
 }
@@ -99,6 +103,34 @@ func TestBurstGrowsThePoolSlowlyAndForAMinute(t *testing.T) {
 		r.want(handshake, 3, 4)
 		r.want(timers.Idle-time.Second, 5, 5)
 		r.want(3*tidyEvery, 2, 5)
+	})
+}
+
+// When a node returns, each proxy needs one connection to it at once, and its spare ones at different times.
+func TestSpareConnectionsOfAFleetAreSpread(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const proxies, warm = 100, 4
+		var stats Stats
+		for range proxies {
+			dial := func() (*conn, error) { return new(conn), nil }
+			New(t.Context(), Config[*conn]{Dial: dial, Dialers: 1, Warm: func() int { return warm }, Max: 2 * warm, Stats: &stats}).Resume()
+		}
+		synctest.Wait()
+		open := stats.Connections.Load()
+		if open != proxies {
+			t.Errorf("%d connections at once, want %d", open, proxies)
+		}
+		const step = timers.Spare / 20
+		for range (warm - 1) * timers.Spare / step {
+			time.Sleep(step)
+			before := open
+			if open = stats.Connections.Load(); open-before > proxies/2 {
+				t.Errorf("%d handshakes within %v", open-before, step)
+			}
+		}
+		if open != proxies*warm {
+			t.Errorf("%d connections in the end, want %d", open, proxies*warm)
+		}
 	})
 }
 
@@ -157,7 +189,7 @@ func TestSuspendClosesOnlyBusyConnections(t *testing.T) {
 		if busy.Open() || !r.get(time.Second, nil).Open() {
 			r.t.Error("the wrong connection was closed")
 		}
-		r.want(time.Second, 2, 3)
+		r.want(warmUp, 2, 3)
 	})
 }
 
@@ -172,7 +204,7 @@ func TestFailedDialFailsOnlyThoseWhoCannotBeServed(t *testing.T) {
 		time.Sleep(timers.CheckAfter)
 		r.get(time.Minute, errRefused)
 		r.refuse.Store(false)
-		r.want(2*tidyEvery, 2, 4)
+		r.want(tidyEvery+warmUp, 2, 4)
 	})
 }
 
@@ -220,7 +252,7 @@ func TestNodeThatStoppedUnnoticedGetsNoDial(t *testing.T) {
 		r.get(time.Second, ErrClosed)
 		r.want(time.Second, 0, 2)
 		r.get(time.Second, nil)
-		r.want(time.Second, 2, 4)
+		r.want(warmUp, 2, 4)
 	})
 }
 

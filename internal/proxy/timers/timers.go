@@ -75,6 +75,7 @@ const (
 	PingAfter  = time.Second      // idle, a connection is pinged before use, because a NAT may have dropped it
 	LatePing   = 10 * time.Second // for the answer, because an overloaded node should get no handshakes
 	Idle       = time.Minute      // before a spare connection is closed; it may serve the next burst
+	Spare      = 2 * time.Second  // the longest random wait before each connection that is only kept ready
 	Crowded    = 5 * time.Minute  // after calls have overlapped, more connections stay ready for a failover
 )
 
