@@ -88,7 +88,7 @@ test:
 # The same with all fixed seeds and sizes, and the tests of the harnesses, the manual and the planted defects.
 .PHONY: test-full vet-darwin
 test-full:
-	@$(GOTEST) -tags slow $(PRODUCT); product=$$?; $(GOTEST) $(HARNESSES) && exit $$product
+	@$(GOTEST) -count=1 -tags slow $(PRODUCT); product=$$?; $(GOTEST) -count=1 $(HARNESSES) && exit $$product
 
 vet-darwin:
 	@GOOS=darwin GOARCH=arm64 $(GO) vet $(PRODUCT)
