@@ -10,6 +10,9 @@ func Match(pattern, s []byte) bool {
 	star, from := -1, 0
 	for i < len(s) {
 		if p < len(pattern) && pattern[p] == '*' {
+			if p == len(pattern)-1 {
+				return true
+			}
 			star, from = p, i
 			p++
 			continue

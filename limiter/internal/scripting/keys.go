@@ -3,8 +3,11 @@ package scripting
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 
+	"limitd/fsm"
 	"limitd/internal/base/glob"
 	"limitd/internal/store/data"
 	"limitd/limiter/internal/call"
@@ -27,31 +30,67 @@ func (r *Runner) matchingKeys(c *call.Call, pattern []byte) call.Reply {
 	if records > MaxKeysRecords {
 		return data.Error(fmt.Sprintf("ERR KEYS is refused above %d stored records, and there are %d; use SCAN", MaxKeysRecords, records))
 	}
-	keys, _ := r.tx.Table.Scan(c.NS, 0, 1<<30, r.tx.Now)
-	written := r.tx.Written(c.NS)
-	keys = append(keys, written...)
-	pending := len(written) > 0 || r.tx.Barrier // a flush may have removed any
-	work := 256 + records
-	for _, key := range keys {
+	found := newKeyList(r.tx.Table.Len(c.NS))
+	user, work := call.UserOf(c), 256+records
+	consider := func(key []byte, place uint64) {
 		work += 1 + len(key)*len(pattern)/256
+		if work <= 2*state.CallWork && glob.Match(pattern, key) && user.MayUse(key) {
+			found.add(key, place)
+		}
+	}
+	r.tx.Table.Visit(c.NS, 0, math.MaxInt, r.tx.Now, func(key []byte, place uint64, _ fsm.Record, _ int64) { consider(key, place) })
+	written := r.tx.Written(c.NS)
+	for _, key := range written {
+		consider(key, r.tx.Table.Cursor(c.NS, key))
 	}
 	r.tx.AddWork(min(work, state.RoundWork))
 	if work > 2*state.CallWork {
 		return data.Error("ERR the pattern is too long for this many keys; use SCAN")
 	}
-	keys = slices.DeleteFunc(keys, func(key []byte) bool {
-		if !glob.Match(pattern, key) || !call.UserOf(c).MayUse(key) {
-			return true
-		}
-		return pending && r.tx.Records(r.tx.Key(c.NS, key)) == 0
-	})
+	keys := found.replies()
+	pending := len(written) > 0 || r.tx.Barrier // a flush may have removed any
+	if pending {
+		keys = slices.DeleteFunc(keys, func(key call.Reply) bool { return r.tx.Records(r.tx.Key(c.NS, []byte(key.Text))) == 0 })
+	}
 	if pending || len(keys) <= maxSortedKeys {
-		slices.SortFunc(keys, bytes.Compare)
+		slices.SortFunc(keys, func(a, b call.Reply) int { return strings.Compare(a.Text, b.Text) })
+		keys = slices.CompactFunc(keys, func(a, b call.Reply) bool { return a.Text == b.Text })
 	}
-	reply := data.Array()
-	reply.Items = make([]call.Reply, 0, len(keys))
-	for _, key := range slices.CompactFunc(keys, bytes.Equal) {
-		reply.Items = append(reply.Items, data.Bulk(key))
+	return data.Array(keys...)
+}
+
+// keyList collects keys without an allocation for each, which would take longer than the scan.
+type keyList struct {
+	text  []byte
+	spans [][2]int // in text
+	place uint64   // of the last key
+	first int      // the first span with that place
+}
+
+func newKeyList(keys int) keyList {
+	const usualKey = 16
+	return keyList{text: make([]byte, 0, keys*usualKey), spans: make([][2]int, 0, keys)}
+}
+
+// add ignores a key that it has just had. The table has a record for each of a key's limits, all at one place.
+func (l *keyList) add(key []byte, place uint64) {
+	if place != l.place {
+		l.place, l.first = place, len(l.spans)
 	}
-	return reply
+	for _, s := range l.spans[l.first:] {
+		if bytes.Equal(l.text[s[0]:s[1]], key) {
+			return
+		}
+	}
+	l.spans = append(l.spans, [2]int{len(l.text), len(l.text) + len(key)})
+	l.text = append(l.text, key...)
+}
+
+func (l *keyList) replies() []call.Reply {
+	text := string(l.text)
+	keys := make([]call.Reply, len(l.spans))
+	for i, s := range l.spans {
+		keys[i] = data.Bulk(text[s[0]:s[1]])
+	}
+	return keys
 }
