@@ -56,7 +56,7 @@ func (k *Sink) spill(records []Record) (err error) {
 			return err
 		}
 	}
-	err = k.runs.add(records, k.s.progress)
+	err = k.runs.add(records, k.s)
 	k.s.stopAfterDiskError(err)
 	return err
 }

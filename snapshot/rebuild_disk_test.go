@@ -3,6 +3,7 @@ package snapshot
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -51,6 +52,32 @@ func TestARebuildSyncsBeforeItRenames(t *testing.T) {
 	}
 	if db := s.cur.db; db.NoSync || db.NoGrowSync {
 		t.Error("the new file is not synced any more")
+	}
+}
+
+// The kernel would write all that is unsynced at once, while the Raft log waits.
+func TestRunsAreSyncedAsTheyGrow(t *testing.T) {
+	s := openTest(t, t.TempDir(), Options{})
+	s.steps.syncEvery = 4 * runBuffer
+	var synced int64
+	s.disk.sync = func(path string, f syncer) (err error) {
+		if filepath.Base(path) == runsName {
+			synced, err = f.(*os.File).Seek(0, io.SeekEnd)
+		}
+		return err
+	}
+	k := create(t, s, 5)
+	defer k.Release()
+	for range 50 {
+		if err := k.Add(manyRecords(2000, 1000)); err != nil {
+			t.Fatal(err)
+		}
+		if unsynced := k.runs.end() - synced; unsynced > int64(s.steps.syncEvery+runBuffer) {
+			t.Fatalf("%d bytes are not synced", unsynced)
+		}
+	}
+	if synced == 0 {
+		t.Error("the runs were too short to be synced")
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 )
 
 // runFile holds the runs of a local snapshot, one after another, until a rebuild merges them. The
-// file is unlinked as soon as it is created. It need not survive a crash, so it is never synced.
+// file is unlinked as soon as it is created. It need not survive a crash. It is still synced as it
+// grows, or else the kernel would write many megabytes at once, and the Raft log would wait for that.
 //
 // A run is a sequence of changes in name order, each encoded as:
 //
@@ -23,6 +24,8 @@ type runFile struct {
 	path string // the file's former name, for error messages
 	f    *os.File
 	ends []int64 // the offset at which each run ends
+
+	unsynced int // bytes written since the last sync
 }
 
 const (
@@ -54,7 +57,7 @@ func (r *runFile) end() int64 {
 
 // add writes records, whose names must strictly ascend, as a new run. After an error the run does
 // not count, and the next one overwrites it.
-func (r *runFile) add(records []Record, progress func()) error {
+func (r *runFile) add(records []Record, s *Store) error {
 	w := bufio.NewWriterSize(io.NewOffsetWriter(r.f, r.end()), runBuffer)
 	var buf []byte
 	size := int64(0)
@@ -73,8 +76,14 @@ func (r *runFile) add(records []Record, progress func()) error {
 		if _, err := w.Write(buf); err != nil {
 			return r.wrapError("write", err)
 		}
+		if r.unsynced += len(buf); r.unsynced >= s.steps.syncEvery {
+			r.unsynced = 0
+			if err := s.disk.sync(r.path, r.f); err != nil {
+				return r.wrapError("sync", err)
+			}
+		}
 		if i%recordsPerStep == 0 {
-			progress()
+			s.progress()
 		}
 	}
 	if err := w.Flush(); err != nil {
