@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/timers"
 	"limitd/internal/testutil/testenv"
 	"limitd/resp"
 )
@@ -56,6 +57,7 @@ func TestQuietProxyHasTwoConnectionsUntilCallsOverlap(t *testing.T) {
 		r.atNextBatch(arrives, func() { second.do("PING", "+PONG") })
 		first.do("INCR k", ":2")
 		r.idle()
+		time.Sleep(3 * timers.Spare) // each of the three has its own wait
 		wantBetween(t, "connections after the overlap", follower.connections(), 5, 5)
 		time.Sleep(5 * time.Minute)
 		r.idle()
