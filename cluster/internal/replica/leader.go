@@ -39,7 +39,10 @@ func (ls *LeaderState) Current() *Leadership { return ls.current.Load() }
 func (ls *LeaderState) Transferring() bool { return ls.transferring.Load() }
 
 // SetTransferring stops or resumes the decisions.
-func (ls *LeaderState) SetTransferring(on bool) { ls.transferring.Store(on) }
+func (ls *LeaderState) SetTransferring(on bool) {
+	ls.transferring.Store(on)
+	ls.News.Announce()
+}
 
 // Leading reports whether this node may decide now.
 func (ls *LeaderState) Leading() bool { return ls.Active() != nil }

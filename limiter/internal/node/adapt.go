@@ -12,6 +12,7 @@ type Node struct {
 	Router
 	failoverRouter
 	leaseKeeper
+	announcer
 	outageRouter
 	plannedRouter
 	remoteRouter
@@ -24,7 +25,7 @@ type Node struct {
 	versions versioned
 }
 
-// Adapt finds the optional methods of p and r. Each interface that it looks for must be part of [Cluster].
+// Adapt finds the optional methods of p and r.
 func Adapt(p Proposer, r Router) *Node {
 	plain := plainRouter{r}
 	n := &Node{
@@ -32,6 +33,7 @@ func Adapt(p Proposer, r Router) *Node {
 		Router:         r,
 		failoverRouter: optional[failoverRouter](r, plain),
 		leaseKeeper:    optional[leaseKeeper](r, plain),
+		announcer:      optional[announcer](r, plain),
 		outageRouter:   optional[outageRouter](r, plain),
 		plannedRouter:  optional[plannedRouter](r, plain),
 		remoteRouter:   optional[remoteRouter](r, plain),
@@ -60,6 +62,7 @@ type plainRouter struct{ Router }
 
 func (plainRouter) ConfirmLeader(time.Duration) bool   { return true }
 func (plainRouter) KeepLease()                         {}
+func (plainRouter) LeaderNews() <-chan struct{}        { return nil }
 func (plainRouter) FailingOver() bool                  { return false }
 func (plainRouter) Leaderless() time.Duration          { return 0 }
 func (plainRouter) HandingOver() bool                  { return false }

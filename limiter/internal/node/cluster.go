@@ -78,6 +78,12 @@ type leaseKeeper interface {
 	KeepLease()
 }
 
+// announcer is implemented by a [Router] whose leader can change. Like leaseKeeper, it is not part of Cluster.
+type announcer interface {
+	// LeaderNews returns a channel that is closed when the leader may have changed, or this node has stopped deciding.
+	LeaderNews() <-chan struct{}
+}
+
 // outageRouter is implemented by a [Router] that can be without a leader for long.
 type outageRouter interface {
 	// Leaderless returns for how long this node has had no leader that could decide its calls, or 0.

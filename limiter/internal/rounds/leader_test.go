@@ -28,6 +28,7 @@ type leader struct {
 	close   func()
 	hangs   atomic.Bool // entries stay in flight until the test ends
 	deposed atomic.Bool
+	news    chan struct{}
 
 	chargeTime time.Duration // of a call that needs room
 	commitTime time.Duration
@@ -40,7 +41,7 @@ func (noPolicies) Current() *policy.Compiled { return nil }
 
 func withLeader(t *testing.T, test func(*testing.T, *leader)) {
 	synctest.Test(t, func(t *testing.T) {
-		g := &leader{t: t, f: fsm.New(nil)}
+		g := &leader{t: t, f: fsm.New(nil), news: make(chan struct{})}
 		cfg := Config{
 			RequestTimeout: time.Second, RoundTime: 5 * time.Millisecond, MaxAsyncLag: 100 * time.Millisecond,
 			AsyncFlush: 10 * time.Millisecond, MaxQueue: 100, MaxQueueBytes: 1 << 20,
@@ -63,6 +64,8 @@ func withLeader(t *testing.T, test func(*testing.T, *leader)) {
 func (g *leader) Leading() bool        { return !g.deposed.Load() }
 func (g *leader) Touch() (int64, bool) { return time.Now().UnixNano(), true }
 func (g *leader) Abort()               {}
+
+func (g *leader) LeaderNews() <-chan struct{} { return g.news }
 
 func (g *leader) Begin() (fsm.Turn, error) {
 	return fsm.Turn{Base: g.f.State().Last, Term: 1, At: time.Now().UnixNano(), Version: fsm.ReadsEntry}, nil

@@ -91,13 +91,17 @@ func (l *Loop) openRound(rd *round) {
 // task waits for its entry, as every synchronous call does. resume is when the scheduler will let paused
 // tasks go on. l.deciding is held before and after.
 func (l *Loop) keepOpen(rd *round, resume int64) {
-	for rd.waiting == 0 && !rd.HalfFull() && l.clock.Now() < rd.due && l.mayContinue() {
+	for rd.waiting == 0 && !rd.HalfFull() && l.clock.Now() < rd.due {
+		news := l.node.LeaderNews() // a transfer waits for this round, and all calls wait with it
+		if !l.mayContinue() {
+			return
+		}
 		until := rd.due
 		if l.q.len() > 0 {
 			until = min(until, resume)
 		}
 		l.deciding.Unlock()
-		l.sleepUntil(until)
+		l.sleepUntil(until, news)
 		l.deciding.Lock()
 		resume = l.resume(rd)
 	}
@@ -126,15 +130,16 @@ func (l *Loop) mayContinue() bool {
 // awaitTasks waits until resume, or until a task arrives. It returns at once if the queue is empty.
 func (l *Loop) awaitTasks(resume int64) {
 	if l.q.len() > 0 {
-		l.sleepUntil(resume)
+		l.sleepUntil(resume, nil)
 	}
 }
 
-// sleepUntil returns at that time, or when the rounds are woken.
-func (l *Loop) sleepUntil(until int64) {
+// sleepUntil returns at that time, when the rounds are woken, or when news is closed. news may be nil.
+func (l *Loop) sleepUntil(until int64, news <-chan struct{}) {
 	if wait := l.clock.Until(until); wait > 0 {
 		select {
 		case <-l.q.wake:
+		case <-news:
 		case <-l.stop:
 		case <-time.After(wait):
 		}
