@@ -44,6 +44,19 @@ func TestKeysRefusesAPatternThatTakesTooLong(t *testing.T) {
 	}
 }
 
+func TestKeysCountsTheWorkForAKeyOnce(t *testing.T) {
+	const keys = 1500 // half of those that the pattern is refused for
+	o := offline(0)
+	for i := range keys {
+		for _, limit := range []string{"10/1m", "100/1h"} {
+			o.Do(testStart, &call.Call{Op: call.Take, Key: fmt.Appendf(nil, "%0500d", i), Limit: parsed(t, limit), Cost: 1})
+		}
+	}
+	if r := o.command(testStart, "keys", strings.Repeat("?", 500)); len(r.Items) != keys {
+		t.Errorf("%d keys, want %d: %s", len(r.Items), keys, r.Text)
+	}
+}
+
 func BenchmarkKeys(b *testing.B) {
 	const keys = 90_000
 	o := withKeys(keys)

@@ -32,7 +32,12 @@ func (r *Runner) matchingKeys(c *call.Call, pattern []byte) call.Reply {
 	}
 	found := newKeyList(r.tx.Table.Len(c.NS))
 	user, work := call.UserOf(c), 256+records
+	last, lastPlace := []byte{}, uint64(math.MaxUint64)
 	consider := func(key []byte, place uint64) {
+		if place == lastPlace && bytes.Equal(key, last) {
+			return // another of its limits
+		}
+		last, lastPlace = append(last[:0], key...), place
 		work += 1 + len(key)*len(pattern)/256
 		if work <= 2*state.CallWork && glob.Match(pattern, key) && user.MayUse(key) {
 			found.add(key, place)
