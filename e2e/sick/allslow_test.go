@@ -34,7 +34,11 @@ func testAllSlow(t *testing.T, f fault) {
 		all := app.finish()
 		t.Logf("%s while slow: p99 %v; %v", app.name, all.during(sick).percentile(99), all.during(sick))
 		checkRecovery(t, app, healed, after)
-		checkOutcomes(t, app.name, all, admitted, denied, failedOpen, timedOut)
+		allowed := []outcome{admitted, denied, failedOpen, timedOut}
+		if app.name == "flask" {
+			allowed = append(allowed, turnedAway)
+		}
+		checkOutcomes(t, app.name, all, allowed...)
 		checkOutcomes(t, app.name+" after healing", all.during(after), admitted, denied)
 		checkCount(c, app)
 	}

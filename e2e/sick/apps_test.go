@@ -4,6 +4,7 @@ package sick
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -12,11 +13,13 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
+	"limitd/jepsen/lab"
 )
 
 // userRate is the number of requests a second that each application gets.
@@ -52,7 +55,12 @@ func startFlask(t *testing.T, redisURL string) (url string) {
 		testenv.Missing(t, "needs gunicorn for python3-limits")
 	}
 	addr := framework.ReserveAddr(t, 1)
-	backlog := regexp.MustCompile(`gunicorn --backlog (\d+)`).FindStringSubmatch(framework.ReadText(t, "../../docs/failover.md"))[1]
+	guide := framework.ReadText(t, "../../docs/failover.md")
+	backlog := regexp.MustCompile(`gunicorn --backlog (\d+)`).FindStringSubmatch(guide)[1]
+	if !lab.Inside() {
+		t.Fatal("the guide's kernel setting would change the machine, and not only the lab")
+	}
+	framework.MustRun(t, "", "sysctl", regexp.MustCompile(`net\.ipv4\.\w+=\d+`).FindString(guide))
 	gunicorn := framework.LaunchProgram(t, python, appEnv(redisURL), "apps", "flask", "-B", "-m", "gunicorn",
 		"--backlog", backlog,
 		"--bind", addr, "--workers", "4", "--preload", "--graceful-timeout", "1", "--log-level", "warning", "flask_app:app")
@@ -79,6 +87,8 @@ func users(t *testing.T, url string, transport *http.Transport) call {
 	get := func(ctx context.Context, path string) outcome {
 		status, body, err := fetch(ctx, client, http.MethodGet, url+path, "")
 		switch {
+		case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+			return turnedAway
 		case err != nil:
 			return outcome(err.Error())
 		case status == http.StatusOK:

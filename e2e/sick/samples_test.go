@@ -22,6 +22,7 @@ const (
 	unavailable  outcome = "unavailable" // an error that guarantees that nothing was charged
 	inDoubt      outcome = "in doubt"
 	timedOut     outcome = "timed out"
+	turnedAway   outcome = "turned away" // by the application's full listen queue
 )
 
 // outcomeOfCode translates the first word of an error reply.

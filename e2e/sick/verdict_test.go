@@ -47,7 +47,7 @@ func checkCount(c *cluster, l load) {
 	t := c.t
 	t.Helper()
 	least := l.finish().outcomes()[admitted]
-	most := len(l.finish().except(denied, unavailable))
+	most := len(l.finish().except(denied, unavailable, turnedAway))
 	var count int
 	framework.Eventually(t, 20*time.Second, "the counter of "+l.name, func() bool {
 		client := c.nodes[c.leader()].client
