@@ -19,6 +19,8 @@ type sickCluster struct {
 	term  uint64
 	syncs map[string]*atomic.Int64 // how long each node's take
 	busy  atomic.Bool
+
+	limited atomic.Bool // each node may use half a core, instead of one. The leader uses 0.3.
 }
 
 func startSickCluster(t *testing.T) *sickCluster {
@@ -29,6 +31,13 @@ func startSickCluster(t *testing.T) *sickCluster {
 		cfg.SilenceTimeout, cfg.NoFastFailover, cfg.DiskStall = 300*time.Millisecond, false, time.Minute
 		cfg.Network = firewalled{&c.firewall, advice(*cfg).self().Peer}
 		cfg.Busy = c.busy.Load
+		cfg.CPUUsed = func() float64 { return 0.3 }
+		cfg.CPULimit = func() float64 {
+			if c.limited.Load() {
+				return 0.5
+			}
+			return 1
+		}
 		delay := new(atomic.Int64)
 		c.syncs[cfg.ID] = delay
 		cfg.Write = func(write func() error) error {
@@ -120,6 +129,19 @@ func TestLeaderWithASlowDiskHandsOverAndIsNotChosenAgain(t *testing.T) {
 	}
 }
 
+func TestLateLeaderHandsOverOnceTheOthersHaveRoom(t *testing.T) {
+	t.Parallel()
+	runVirtual(t, "raised limits", func(t *testing.T) {
+		c := startSickCluster(t)
+		c.limited.Store(true)
+		c.delayCallsTo(c.old)
+		c.load(20 * time.Second)
+		c.wantElections(0)
+		c.limited.Store(false)
+		c.within(10*time.Second, "a transfer", c.replaced)
+	})
+}
+
 func TestLeaderStaysUnlessAMajorityIsMuchFaster(t *testing.T) {
 	t.Parallel()
 	const slow = 400 * time.Millisecond
@@ -135,6 +157,14 @@ func TestLeaderStaysUnlessAMajorityIsMuchFaster(t *testing.T) {
 		"all links":         func(c *sickCluster) { c.delayCallsTo(c.nodes...) },
 		"a follower's link": func(c *sickCluster) { c.delayCallsTo(c.others(c.old)[0]) },
 		"its own load":      func(c *sickCluster) { c.busy.Store(true); c.delayCallsTo(c.old) },
+		"all CPU limits":    func(c *sickCluster) { c.limited.Store(true); c.delayCallsTo(c.old) },
+		"CPU limits are raised": func(c *sickCluster) {
+			c.limited.Store(true)
+			c.delayCallsTo(c.old)
+			c.load(10 * time.Second)
+			c.beforeWrite.Store(nil)
+			c.limited.Store(false)
+		},
 		"equal jitter": func(c *sickCluster) {
 			c.beforeWrite.Store(new(func(string, []byte) {
 				if rand.IntN(100) < 6 {

@@ -10,13 +10,16 @@ import (
 // It is low, because other processes may be using the rest.
 const busyShare = 0.2
 
-// cpuMeter implements cluster.Config.Busy. It measures only while it is asked, and reports
+// cpuMeter implements cluster.Config.Busy and CPUUsed. It measures only while it is asked, and reports
 // a busy process until it has done so for a second.
 type cpuMeter struct {
 	since time.Time
-	used  time.Duration // by then
-	idle  bool          // in the second before
+	total time.Duration // used by then
+	cores float64       // used in the second before
+	idle  bool          // in that second
 }
+
+func (m *cpuMeter) used() float64 { return m.cores }
 
 func (m *cpuMeter) busy() bool {
 	var usage syscall.Rusage
@@ -26,10 +29,10 @@ func (m *cpuMeter) busy() bool {
 	return m.observe(time.Now(), time.Duration(usage.Utime.Nano()+usage.Stime.Nano()), runtime.GOMAXPROCS(0))
 }
 
-func (m *cpuMeter) observe(now time.Time, used time.Duration, cores int) (busy bool) {
+func (m *cpuMeter) observe(now time.Time, total time.Duration, cores int) (busy bool) {
 	if passed := now.Sub(m.since); passed >= time.Second {
-		share := (used - m.used).Seconds() / passed.Seconds() / float64(cores)
-		*m = cpuMeter{since: now, used: used, idle: passed < 3*time.Second && share < busyShare}
+		used := (total - m.total).Seconds() / passed.Seconds()
+		*m = cpuMeter{since: now, total: total, cores: used, idle: passed < 3*time.Second && used < busyShare*float64(cores)}
 	}
 	return !m.idle
 }

@@ -20,4 +20,7 @@ func TestAProcessIsBusyUntilASecondShowsOtherwise(t *testing.T) {
 			t.Errorf("at %d ms: busy is %v", step.atMS, got)
 		}
 	}
+	if m.used() != 0.1 {
+		t.Errorf("%v cores were used, want 0.1", m.used())
+	}
 }

@@ -17,6 +17,7 @@ import (
 // What each room is told of the configuration.
 
 func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) cluster.Config {
+	cpu := new(cpuMeter)
 	c := cluster.Config{
 		ID:                self.ID,
 		Members:           cfg.Members(),
@@ -45,7 +46,9 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		ZoneData:          algo.ZoneData(),
 		Logger:            s.log,
 		Removed:           func(err error) { s.removed <- removal{err, s.leaving.Load() > 0} },
-		Busy:              new(cpuMeter).busy,
+		Busy:              cpu.busy,
+		CPUUsed:           cpu.used,
+		CPULimit:          func() float64 { return cpuLimit(os.DirFS("/")) },
 		Restart:           func(r cluster.Restart) { s.restarts <- r },
 		Fatal:             s.fatal,
 	}

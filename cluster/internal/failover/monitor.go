@@ -59,5 +59,5 @@ func (m *Monitor) SlowTransfers() uint64 { return m.slow.count.Load() }
 func (m *Monitor) Describe(s *peerview.Status) {
 	s.Undialable = m.reach.undialable()
 	s.Slow = m.slow.isSlow()
-	s.SlowLeader = m.trips.slowLeader()
+	s.SlowLeader, s.CPULimit = m.trips.slowLeader()
 }

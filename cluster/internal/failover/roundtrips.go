@@ -20,7 +20,8 @@ const (
 	usualSilence   = 300 * time.Millisecond
 	pingsPerPeriod = 10
 	periods        = 5
-	lostPings      = 5 // in a row, after which the leader counts as undialable
+	reportPings    = 3 * pingsPerPeriod // for which a report outlasts its cause
+	lostPings      = 5                  // in a row, after which the leader counts as undialable
 )
 
 // roundTrips lets a voter ping its leader, to notice one that answers late or not at all although
@@ -35,6 +36,9 @@ type roundTrips struct {
 	leader raft.ServerID // "": nobody is pinged
 	addr   string
 	trips  map[raft.ServerID]*trips // since this node has followed that leader
+
+	cpuLimit      float64 // see noteCPULimit
+	cpuLimitUntil int64   // boot clock
 }
 
 // trips are the latest pings to one voter.
@@ -100,6 +104,9 @@ func (rt *roundTrips) measure() {
 	rt.ping(leader, addr)
 	rt.judge(rt.trips[leader])
 	compare := slices.ContainsFunc(rt.trips[leader].took, func(d time.Duration) bool { return d > rt.scaled(slowTrip) })
+	if compare && rt.Cfg.CPULimit != nil {
+		rt.noteCPULimit(rt.Cfg.CPULimit())
+	}
 	for _, s := range replica.Voters(rt.replica.Configuration().Servers) {
 		switch {
 		case s.ID == leader, s.ID == rt.replica.ServerID():
@@ -108,6 +115,16 @@ func (rt *roundTrips) measure() {
 		default:
 			delete(rt.trips, s.ID)
 		}
+	}
+}
+
+// noteCPULimit keeps this node's lowest CPU limit for as long as a ping can cause a report. Otherwise the leader
+// would hand over after the limits of all nodes were raised. 0 is no limit. It needs rt.mu.
+func (rt *roundTrips) noteCPULimit(limit float64) {
+	boot := rt.Clock.Boot()
+	if rt.cpuLimit == 0 || boot > rt.cpuLimitUntil || limit > 0 && limit <= rt.cpuLimit {
+		rt.cpuLimit = limit
+		rt.cpuLimitUntil = boot + (periods*pingsPerPeriod+reportPings)*int64(rt.scaled(pingEvery))
 	}
 }
 
@@ -143,13 +160,14 @@ func (rt *roundTrips) lostLeader() string {
 }
 
 // slowLeader returns the leader's Raft ID if it has lately answered much more slowly than a majority, and otherwise "".
-func (rt *roundTrips) slowLeader() string {
+// cpuLimit is what this node had meanwhile.
+func (rt *roundTrips) slowLeader() (id string, cpuLimit float64) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	if rt.leader == "" || rt.trips[rt.leader].reportFor == 0 {
-		return ""
+		return "", 0
 	}
-	return string(rt.leader)
+	return string(rt.leader), rt.cpuLimit
 }
 
 // judge runs after each ping to the leader. Packet loss shows at different moments on each follower, and
@@ -167,6 +185,6 @@ func (rt *roundTrips) judge(leader *trips) {
 		}
 	}
 	if faster > rt.replica.Voters()/2 {
-		leader.reportFor = 3 * pingsPerPeriod
+		leader.reportFor = reportPings
 	}
 }

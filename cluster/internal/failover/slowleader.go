@@ -69,13 +69,20 @@ func (sl *slowLeader) check() {
 		return // the load would follow the leadership
 	}
 	waiting := sl.majority(func(s *peerview.Status) bool { return s.SlowLeader == sl.replica.RaftID })
-	to := sl.successor(waiting)
+	to := sl.successor(slices.DeleteFunc(waiting, sl.wouldBeThrottled))
 	if to == nil || sl.peers.IsSlow(to.ID) {
 		return
 	}
 	sl.Log.Warn("this node answers its followers late; transferring leadership; check its CPU and network", "to", replica.NodeID(*to))
 	sl.lateUntil.Store(sl.Clock.Boot() + int64(slowMemory))
 	sl.handOver(*to)
+}
+
+// wouldBeThrottled reports whether this leader's load is over half of a voter's CPU limit. If all nodes have the same
+// low limit, only the leader reaches it, and leadership would go round.
+func (sl *slowLeader) wouldBeThrottled(s raft.Server) bool {
+	p, _ := sl.peers.PolledMember(s.ID)
+	return p.Status.CPULimit > 0 && sl.Cfg.CPUUsed != nil && sl.Cfg.CPUUsed() > p.Status.CPULimit/2
 }
 
 func (sl *slowLeader) noteDisk(sync time.Duration, slow bool) {
