@@ -169,6 +169,9 @@ func ErrorReply(err error) (reply string, ok bool) {
 
 // describe rewords the errors of the network and of the client library.
 func describe(ctx context.Context, addr string, err error) error {
+	if refusal, ok := errors.AsType[wrongPassword](err); ok {
+		err = refusal.reply
+	}
 	reply, replied := ErrorReply(err)
 	var op *net.OpError
 	switch {
@@ -194,7 +197,19 @@ func describe(ctx context.Context, addr string, err error) error {
 
 var errNeedsTLS = errors.New("the port requires TLS: pass --tls or --cacert, or use a rediss:// URL")
 
-// firstReply recognizes the refusal of a TLS port. The library would ignore it as a reply to HELLO.
+// errorReply is a node's error reply that the library has not parsed.
+type errorReply string
+
+func (e errorReply) Error() string { return string(e) }
+func (errorReply) RedisError()     {}
+
+// wrongPassword hides a reply from the library, which would otherwise try again with AUTH. A node
+// delays each refusal by up to a second, so two of them would look like a timeout.
+type wrongPassword struct{ reply errorReply }
+
+func (e wrongPassword) Error() string { return string(e.reply) }
+
+// firstReply recognizes the refusals of a TLS port and of a password. The library would ignore them as replies to HELLO.
 type firstReply struct {
 	net.Conn
 	seen bool
@@ -204,6 +219,9 @@ func (c *firstReply) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if !c.seen && bytes.HasPrefix(p[:n], []byte("-ERR this port requires TLS")) {
 		return 0, errNeedsTLS
+	}
+	if line, _, whole := bytes.Cut(p[:n], []byte("\r\n")); !c.seen && whole && bytes.HasPrefix(line, []byte("-WRONGPASS")) {
+		return 0, wrongPassword{errorReply(line[1:])}
 	}
 	c.seen = true
 	return n, err

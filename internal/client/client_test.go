@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,6 +38,25 @@ func TestConnectionErrors(t *testing.T) {
 		if err == nil || !strings.HasPrefix(err.Error(), addr+": "+want) || errors.Is(err, ErrConnect) {
 			t.Errorf("got %v, want %s", err, want)
 		}
+	}
+}
+
+// A node delays each refusal, so a second attempt would turn a wrong password into a timeout.
+func TestAWrongPasswordIsSentOnce(t *testing.T) {
+	const refusal = "WRONGPASS invalid username-password pair"
+	var attempts atomic.Int64
+	ln := nettest.Listen(t)
+	go redcon.Serve(ln, func(c redcon.Conn, _ redcon.Command) {
+		attempts.Add(1)
+		c.WriteError(refusal)
+	}, nil, nil)
+	addr := ln.Addr().String()
+	_, err := Client{Addr: addr, Password: "wrong"}.Call(t.Context(), Timeout, "PING")
+	if reply, _ := ErrorReply(err); reply != refusal || err.Error() != addr+": "+refusal {
+		t.Errorf("got %v, want %s", err, refusal)
+	}
+	if n := attempts.Load(); n != 1 {
+		t.Errorf("the password was sent %d times", n)
 	}
 }
 

@@ -54,7 +54,7 @@ rolling restart.`,
 // all asks the node at addr (empty: the one that --addr names) for a flat reply
 // of RL.CLUSTER: one row of STATUS, or the rows of NODES.
 func (c *remote) all(ctx context.Context, addr, what string) ([]cmdutil.Object, error) {
-	return c.rows(ctx, time.Second, addr, what)
+	return c.rows(ctx, memberTimeout, addr, what)
 }
 
 // rows is all with a timeout.
