@@ -16,7 +16,7 @@ connect() {
       rm -r "$copy"
     fi
   done
-  password=$(tail -n 1 etc/passwords) || return
+  password=$(head -n 1 etc/passwords) || return # during a rotation, every node knows the first
   export LIMITD_ADDR=${hosts// /:6380,}:6380 LIMITD_CACERT=ca.crt LIMITD_PASSWORD=$password REDISCLI_AUTH=$password
 }
 
@@ -55,7 +55,9 @@ check_all() {
 
 # reload copies etc to every machine, checks it, and has the nodes load it.
 reload() {
-  push_all && on_all 'systemctl reload limitd'
+  push_all && on_all 'systemctl reload limitd' && return
+  echo 'Some nodes still use their old files. Remove the cause, and run reload again.' >&2
+  return 1
 }
 
 # one_by_one COMMAND runs a command on each machine, and waits for a healthy cluster before and after each.
@@ -63,6 +65,13 @@ one_by_one() {
   local h
   check_all && limitd cluster wait || return
   for h in $hosts; do ssh "root@$h" "$1" && limitd cluster wait || return; done
+}
+
+# upgrade copies limitd.deb to every machine, and then installs it and restarts the nodes one by one.
+upgrade() {
+  local h
+  for h in $hosts; do ssh "root@$h" 'cat > limitd.deb' <limitd.deb || return; done
+  one_by_one 'dpkg -i --force-confold limitd.deb && systemctl restart limitd'
 }
 
 newcert() {

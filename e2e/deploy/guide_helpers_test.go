@@ -117,15 +117,21 @@ func (d *deployment) shell(script string) {
 // section runs the next section of the page.
 func (d *deployment) section(title string) {
 	d.T.Helper()
+	for _, block := range d.blocks(title) {
+		d.shell(block)
+	}
+}
+
+// blocks returns the commands of the next section of the page, for the caller to run.
+func (d *deployment) blocks(title string) []string {
+	d.T.Helper()
 	skipped, rest, _ := strings.Cut(d.page, "\n## "+title+"\n")
 	body, _, _ := strings.Cut(rest, "\n## ")
 	if len(shellBlocks(skipped)) > 0 || len(shellBlocks(body)) == 0 {
 		d.T.Fatalf("%q is not the next section with commands", title)
 	}
 	d.page = rest[len(body):]
-	for _, block := range shellBlocks(body) {
-		d.shell(block)
-	}
+	return shellBlocks(body)
 }
 
 func (d *deployment) file(name string) string {

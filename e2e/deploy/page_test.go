@@ -44,13 +44,16 @@ func TestDeployPage(t *testing.T) {
 	load.progress()
 	d.section("Restart and stop")
 	load.progress()
+	d.section("Install a new release")
+	load.progress()
 	d.section("Rotate the cluster secret")
 	load.progress()
 	d.section("Renew the certificate")
 	load.progress()
-	d.section("Add a new password")
+	rotation := d.blocks("Rotate a password")
+	d.shell(rotation[0])
 	d.password.Store(d.file("new.password"))
-	d.section("Remove the old password")
+	d.shell(rotation[1])
 	load.progress()
 	t.Logf("rotations: %d admissions, %d retries", load.admitted.Load(), load.retries.Load())
 	d.checkCredentials()
@@ -136,6 +139,11 @@ func (d *deployment) checkLoopsStop() {
 if reload; then false; fi
 ssh root@n2.limitd.test cat /etc/limitd/tls.crt | cmp - good.crt
 mv good.crt etc/tls.crt; reload`)
+	// A password that no node has loaded does not lock the operator out.
+	d.shell(`cp etc/passwords good.passwords; limitd secret new >> etc/passwords
+connect; limitd cluster wait --timeout 10s
+mv good.passwords etc/passwords`)
+	d.checkOneNodeRefusesThePassword()
 	mustFail := func(running string, titles ...string) {
 		for _, title := range titles {
 			_, body, _ := strings.Cut(d.page, "\n## "+title+"\n")
@@ -152,9 +160,13 @@ ssh root@n3.limitd.test 'echo "[limitz]" >> /etc/limitd/limitd.toml'`)
 	mustFail("n1 n2 n3", "Restart and stop", "Log stores", "Restore")
 
 	d.shell(`push n3.limitd.test; rm backup.snapshot
-limitd() { command limitd "$@" --timeout 3s; } # only cluster wait follows
+limitd() { if [ "$2" = wait ]; then set -- "$@" --timeout 3s; fi; command limitd "$@"; }
 ssh root@n3.limitd.test systemctl stop limitd`)
-	mustFail("n1 n2", "Restart and stop", "Log stores")
+	d.shell("cp -r etc etc.good")
+	mustFail("n1 n2", "Restart and stop", "Install a new release", "Log stores", "Rotate the cluster secret", "Rotate a password")
+	d.shell(`diff -r etc.good etc; rm -r etc.good
+if reload 2> reload.err; then false; fi
+grep 'run reload again' reload.err`)
 	d.shell("unset -f limitd; ssh root@n3.limitd.test systemctl start limitd; limitd cluster wait")
 
 	// A node that passes the check and then does not start.
@@ -163,6 +175,18 @@ ssh root@n1.limitd.test chmod 0 /var/lib/limitd/data/LOCK`)
 	mustFail("n2 n3", "Restart and stop")
 	d.shell(`unset -f limitd
 ssh root@n1.limitd.test 'chmod 600 /var/lib/limitd/data/LOCK && systemctl start limitd'; limitd cluster wait`)
+}
+
+// checkOneNodeRefusesThePassword waits until the node's delay for wrong passwords is at its longest.
+// The commands must still report the refusal, and not a timeout.
+func (d *deployment) checkOneNodeRefusesThePassword() {
+	d.shell(`ssh root@n3.limitd.test 'limitd secret new > /etc/limitd/passwords && systemctl reload limitd'
+if limitd cluster wait --timeout 6s 2> wait.err; then false; fi
+cat wait.err; grep 'n3: .*WRONGPASS' wait.err
+if limitd cluster status --addr n3.limitd.test,n3.limitd.test:6380 2> status.err; then false; fi
+cat status.err; grep WRONGPASS status.err
+if grep 'timed out waiting' status.err; then false; fi
+reload; limitd cluster wait`)
 }
 
 // checkCredentials checks that every node has taken the new credentials and refuses the rest.
