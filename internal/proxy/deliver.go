@@ -60,7 +60,8 @@ type delivery struct {
 
 	shownToStandIn bool // another shard has seen the batch
 
-	frozenBefore, frozen time.Duration // the freezes before the delivery, and during it
+	start  watch.Mark
+	frozen time.Duration // since the start
 }
 
 // notCounting postpones the deadline by a command's own wait. After a wait of more than the timeout, the next
@@ -79,7 +80,7 @@ func (d *delivery) notCounting(wait, timeout time.Duration) {
 // deliver sends the first commands until a node answers them, and leaves its answer in s.reply.
 func (s *session) deliver() error {
 	now := time.Now()
-	d := delivery{size: s.doubt, frozenBefore: s.p.nodes.Frozen(), deadline: now.Add(s.p.cfg.Timeout)}
+	d := delivery{size: s.doubt, start: s.p.nodes.Mark(now), deadline: now.Add(s.p.cfg.Timeout)}
 	if d.size == 0 {
 		d.size = len(s.in.batch())
 	}
@@ -231,7 +232,7 @@ func (s *session) endOfPatience(d *delivery) time.Time {
 
 // skipFreezes postpones the deadline by the freezes since the last call.
 func (s *session) skipFreezes(d *delivery) {
-	frozen := s.p.nodes.Frozen() - d.frozenBefore
+	frozen := s.p.nodes.FrozenSince(d.start)
 	if frozen >= timers.ResendWithin {
 		d.deadline = time.Now()
 	} else if frozen > d.frozen {

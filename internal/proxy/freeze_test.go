@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -145,6 +146,26 @@ func TestFreezeIsNoPartOfTheWaitForAFreshView(t *testing.T) {
 			r.each(func(n *rigNode) { n.unplugged.Store(false) })
 			r.freeze(freeze)
 			c.expect(":1")
+		})
+	}
+}
+
+// An idle proxy's last pulse can be half a second before the batch, and so before the freeze.
+func TestFreezePostponesTheTimeoutOnlyByItsLength(t *testing.T) {
+	const freeze = 1100 * ms
+	for _, idle := range []time.Duration{50 * ms, 250 * ms, 450 * ms} {
+		simulate(t, nil, func(t *testing.T, r *rig) {
+			c := r.dial(r.addr)
+			c.do("INCR k", ":1")
+			time.Sleep(10*time.Second + idle)
+			var first sync.Once
+			r.fate.Store(new(func([]byte) fate {
+				first.Do(func() { go r.freeze(freeze) })
+				time.Sleep(patience)
+				return requestLost
+			}))
+			due := r.proxy.cfg.Timeout + freeze
+			c.takes("INCR k", "-INDOUBT", due-10*ms, due+ms)
 		})
 	}
 }

@@ -9,9 +9,13 @@ import (
 
 // pulse records that the process was running. It is not modified.
 type pulse struct {
-	at     time.Time
-	frozen time.Duration // in all until then
+	at         time.Time
+	frozen     time.Duration // in all until then
+	frozeAfter time.Time     // the last pulse before the latest freeze
 }
+
+// next returns a later pulse, without a freeze between them.
+func (p *pulse) next(now time.Time) *pulse { return &pulse{now, p.frozen, p.frozeAfter} }
 
 // gap returns the time since the pulse. If the whole machine was suspended, only the wall clock shows it.
 func (p *pulse) gap(now time.Time) time.Duration {
@@ -34,17 +38,36 @@ func (w *Watcher) Beat() {
 	if last.gap(now) >= timers.ShortestFreeze {
 		w.publish()
 	} else {
-		w.pulse.Store(&pulse{now, last.frozen})
+		w.pulse.Store(last.next(now))
 	}
 }
 
-// Frozen returns the length of all freezes so far. It makes sure that the view is not from before the
+// lastPulse returns a pulse that includes all freezes so far. It makes sure that the view is not from before the
 // last one, because a session may be the first to run after it.
-func (w *Watcher) Frozen() time.Duration {
+func (w *Watcher) lastPulse() *pulse {
 	if w.pulse.Load().gap(time.Now()) >= timers.ShortestFreeze {
 		w.Beat()
 	}
-	return w.pulse.Load().frozen
+	return w.pulse.Load()
+}
+
+// Mark is a moment at which the process was running.
+type Mark struct {
+	at     time.Time
+	frozen time.Duration // in all until then
+}
+
+// Mark returns the mark of the current time, which the caller has just read.
+func (w *Watcher) Mark(now time.Time) Mark { return Mark{now, w.lastPulse().frozen} }
+
+// FrozenSince returns the length of the freezes after a mark.
+func (w *Watcher) FrozenSince(m Mark) time.Duration {
+	p := w.lastPulse()
+	if p.frozen == m.frozen {
+		return 0
+	}
+	// A freeze is counted from the pulse before it, which may be older than the mark.
+	return p.frozen - m.frozen - max(0, m.at.Sub(p.frozeAfter))
 }
 
 // thaw returns the next pulse, and the freeze that it ends, if any. After a long one, the proxy looks for the nodes as
@@ -53,7 +76,7 @@ func (w *Watcher) thaw() (_ *pulse, freeze time.Duration) {
 	last, now := w.pulse.Load(), time.Now()
 	gap := last.gap(now)
 	if gap < timers.ShortestFreeze {
-		return &pulse{now, last.frozen}, 0
+		return last.next(now), 0
 	}
 	w.called.clear()
 	if gap >= timers.LongFreeze {
@@ -68,5 +91,5 @@ func (w *Watcher) thaw() (_ *pulse, freeze time.Duration) {
 			a.dial = dialRecord{}
 		}
 	}
-	return &pulse{now, last.frozen + gap}, gap
+	return &pulse{now, last.frozen + gap, last.at}, gap
 }

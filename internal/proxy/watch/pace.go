@@ -107,8 +107,8 @@ func (w *Watcher) refresh() {
 	if w.watched() {
 		return
 	}
-	frozen, start := w.Frozen(), time.Now()
-	began := func() time.Time { return start.Add(w.Frozen() - frozen) }
+	start := w.Mark(time.Now())
+	began := func() time.Time { return start.at.Add(w.FrozenSince(start)) }
 	for pause := time.Millisecond; !w.sweptSince(began().Add(-timers.HurriedSweeps)); pause = min(pause*3/2, timers.LongestRetry) {
 		v, patience := w.View(), timers.Refresh
 		if v.InOutage() && v.NodesUp > 0 {
