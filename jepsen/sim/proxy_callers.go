@@ -153,10 +153,11 @@ func (c *caller) call(freeze time.Duration) {
 	mayFail := freeze > 0 && c.witness.objection(c.proxy, sent, answered) == ""
 	c.conn.Write(request)
 	if freeze > 0 {
-		time.Sleep(between(c.rng, 0, 5*time.Millisecond))
+		lead := between(c.rng, 0, 5*time.Millisecond)
+		time.Sleep(lead)
 		c.proxy.freeze(freeze)
 		defer c.proxy.awaitThaw()
-		bound += freeze
+		bound += lead + freeze // a waiting proxy cannot tell when the freeze began, and counts it from the call
 	}
 	c.conn.SetReadDeadline(sent.Add(bound))
 	if fresh {
