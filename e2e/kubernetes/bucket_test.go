@@ -29,7 +29,8 @@ func TestRestoreFromS3(t *testing.T) {
 	for name, value := range variables {
 		env += fmt.Sprintf("  - {name: %s, value: %q}\n", name, value)
 	}
-	ns.write("s3.yaml", strings.NewReplacer("env:\n", env, "my-bucket", s3test.Bucket).Replace(ns.block("Back up", "yaml")))
+	example := ns.block("Back up", "yaml")
+	ns.write("s3.yaml", strings.NewReplacer("env:\n", env, "my-bucket", s3test.Bucket).Replace(example))
 	ns.sh(install + " --values s3.yaml")
 	ns.awaitVoters(3)
 
@@ -42,4 +43,5 @@ func TestRestoreFromS3(t *testing.T) {
 	ns.sh("FILE=" + url + "\n" + ns.withFunctions(restore))
 	ns.awaitVoters(3)
 	ns.want(ns.sh(take), `"remaining": 7,`)
+	markUsed(example)
 }

@@ -17,7 +17,7 @@ import (
 const (
 	controlIP   = "10.200.0.1"
 	serviceCIDR = "10.96.0.0/16"
-	volumes     = 100 // each is used once
+	volumes     = 200 // each is used once, and a run of all tests takes over 100
 
 	// briefDomain is a second cluster domain, with the DNS setting that the guide recommends.
 	briefDomain = "brief.local"

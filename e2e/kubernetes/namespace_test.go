@@ -70,7 +70,8 @@ func (ns *namespace) must(err error) {
 	}
 }
 
-// try runs a script up to its first failure.
+// try runs a script up to its first failure, and returns its output followed by its messages.
+// kubectl exec carries the two separately, so in one pipe a message could land in the middle of a line.
 func (ns *namespace) try(script string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Minute)
 	defer cancel()
@@ -78,12 +79,15 @@ func (ns *namespace) try(script string) (string, error) {
 	cmd.Dir = ns.dir
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(ns.dir, "kubeconfig"))
 	cmd.WaitDelay = time.Second
-	out, err := cmd.CombinedOutput()
+	var stdout, stderr strings.Builder
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	err := cmd.Run()
+	out := strings.TrimSpace(strings.TrimSpace(stdout.String()) + "\n" + stderr.String())
 	if err != nil {
-		return strings.TrimSpace(string(out)), fmt.Errorf("%s: %w\n%s", script, err, out)
+		return out, fmt.Errorf("%s: %w\n%s", script, err, out)
 	}
 	markUsed(script)
-	return strings.TrimSpace(string(out)), nil
+	return out, nil
 }
 
 func (ns *namespace) sh(script string) string {
