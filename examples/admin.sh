@@ -31,9 +31,11 @@ deploy() {
     push "$1" && ssh "root@$1" systemctl enable --now limitd
 }
 
+check_command='(set -a && . /etc/limitd/limitd.env && runuser -u limitd -- limitd serve --check)'
+
 # check HOST checks the configuration that a node would start with.
 check() {
-  ssh "root@$1" 'set -a && . /etc/limitd/limitd.env && runuser -u limitd -- limitd serve --check'
+  ssh "root@$1" "$check_command"
 }
 
 # push_all copies etc to each machine and checks it there, so that a bad file reaches only the first.
@@ -68,10 +70,26 @@ one_by_one() {
 }
 
 # upgrade copies limitd.deb to every machine, and then installs it and restarts the nodes one by one.
+# A node whose configuration the new release refuses keeps running.
 upgrade() {
   local h
   for h in $hosts; do ssh "root@$h" 'cat > limitd.deb' <limitd.deb || return; done
-  one_by_one 'dpkg -i --force-confold limitd.deb && systemctl restart limitd'
+  one_by_one "dpkg -i --force-confold limitd.deb && $check_command && systemctl restart limitd"
+}
+
+# begin_rotation FILE writes a secret to new.FILE, and has the nodes accept it beside those in etc/FILE.
+# If you repeat it, the secret stays the same, because clients may already have it.
+begin_rotation() {
+  local old
+  old=$(cat "etc/${1:?name a file in etc}") && limitd cluster wait || return
+  [ -s "new.$1" ] || limitd secret new >"new.$1" || return
+  grep -qxFf "new.$1" "etc/$1" || printf '%s\n' "$old" "$(cat "new.$1")" >"etc/$1" || return
+  reload
+}
+
+# finish_rotation FILE has the nodes accept only the secret in new.FILE.
+finish_rotation() {
+  limitd cluster wait && mv "new.${1:?name a file in etc}" "etc/$1" && connect && reload && limitd cluster wait
 }
 
 newcert() {

@@ -50,10 +50,7 @@ func TestDeployPage(t *testing.T) {
 	load.progress()
 	d.section("Renew the certificate")
 	load.progress()
-	rotation := d.blocks("Rotate a password")
-	d.shell(rotation[0])
-	d.password.Store(d.file("new.password"))
-	d.shell(rotation[1])
+	d.rotatePasswords()
 	load.progress()
 	t.Logf("rotations: %d admissions, %d retries", load.admitted.Load(), load.retries.Load())
 	d.checkCredentials()
@@ -132,6 +129,42 @@ redis-cli --tls --cacert ca.crt -h n1.limitd.test -p 6380 CL.THROTTLE user:42 15
 	t.Logf("%d admissions before the backup, all restored", total)
 }
 
+// rotatePasswords overlaps the rotations of two users, and begins one twice. Its file lacks a final newline.
+func (d *deployment) rotatePasswords() {
+	app := d.blocks("Rotate a password")
+	admin := func(block string) string { return strings.ReplaceAll(block, "app.passwords", "passwords") }
+	old := d.file("etc/app.passwords")
+	d.shell("truncate -s -1 etc/app.passwords")
+	d.shell(app[0])
+	given := d.file("new.app.passwords")
+	d.shell(admin(app[0]))
+	d.shell(app[0])
+	d.wantLogin("app", old, true)
+	d.wantLogin("app", given, true)
+	d.shell(app[1])
+	d.wantLogin("app", old, false)
+	d.wantLogin("app", given, true)
+	d.wantLogin("default", given, false)
+	d.shell(fmt.Sprintf("if %s; then false; fi", strings.TrimSpace(app[1])))
+	d.password.Store(d.file("new.passwords"))
+	d.shell(admin(app[1]))
+}
+
+// wantLogin waits until every node accepts or refuses a password, because a reload takes a moment.
+func (d *deployment) wantLogin(user, password string, accepted bool) {
+	d.T.Helper()
+	want := "WRONGPASS"
+	if accepted {
+		want = "OK"
+	}
+	for _, host := range deployHosts {
+		framework.Eventually(d.T, 20*time.Second, fmt.Sprintf("%s to answer %s to %s", host, want, user), func() bool {
+			out, _ := d.Hub.Run(nil, "redis-cli", "--tls", "--cacert", "ca.crt", "-h", host, "-p", "6380", "AUTH", user, password)
+			return strings.HasPrefix(out, want)
+		})
+	}
+}
+
 // checkLoopsStop pastes the procedures that stop every node into a shell that goes on after an
 // error, as an operator's does, while something is wrong.
 func (d *deployment) checkLoopsStop() {
@@ -155,6 +188,14 @@ test "$(pids)" = "$before"`, running, d.Hub.WriteFile("pasted.sh", shellBlocks(b
 	}
 	mustFail("n1 n2 n3", "Remove a node") // n4 is not a member
 	mustFail("n1 n2 n3", "Restore")       // there is no backup
+
+	// A release that refuses the configuration.
+	d.shell(`mv limitd.deb good.deb
+(umask 022; dpkg-deb -R good.deb strict; printf '#!/bin/sh\nexit 2\n' > strict/usr/bin/limitd; dpkg-deb -b strict limitd.deb)`)
+	mustFail("n1 n2 n3", "Install a new release")
+	d.shell(`if check n1.limitd.test; then false; fi; check n2.limitd.test
+mv good.deb limitd.deb; ssh root@n1.limitd.test 'cat > limitd.deb && dpkg -i --force-confold limitd.deb' < limitd.deb`)
+
 	d.shell(`limitd snapshot save --output backup.snapshot
 ssh root@n3.limitd.test 'echo "[limitz]" >> /etc/limitd/limitd.toml'`)
 	mustFail("n1 n2 n3", "Restart and stop", "Log stores", "Restore")
