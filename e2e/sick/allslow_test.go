@@ -22,7 +22,7 @@ func TestAllSlow(t *testing.T) {
 func testAllSlow(t *testing.T, f fault) {
 	c := startCluster(t, f.needs)
 	apps := startApps(c)
-	term := c.term()
+	term, before := c.term(), span{to: time.Now()}
 	sick := observe(c.inject(f, c.nodes...), *outage)
 	c.heal()
 	healed := time.Now()
@@ -35,6 +35,7 @@ func testAllSlow(t *testing.T, f fault) {
 		t.Logf("%s while slow: p99 %v; %v", app.name, all.during(sick).percentile(99), all.during(sick))
 		checkRecovery(t, app, healed, after)
 		allowed := []outcome{admitted, denied, failedOpen, timedOut}
+		checkOutcomes(t, app.name+" before the fault", all.during(before), allowed...)
 		if app.name == "flask" {
 			allowed = append(allowed, turnedAway)
 		}

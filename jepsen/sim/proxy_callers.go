@@ -157,7 +157,7 @@ func (c *caller) call(freeze time.Duration) {
 		time.Sleep(lead)
 		c.proxy.freeze(freeze)
 		defer c.proxy.awaitThaw()
-		bound += lead + freeze // a waiting proxy cannot tell when the freeze began, and counts it from the call
+		bound += lead + freeze // a waiting proxy cannot tell when the freeze began, and counts it from its last pulse or the call
 	}
 	c.conn.SetReadDeadline(sent.Add(bound))
 	if fresh {
