@@ -60,7 +60,7 @@
 //
 // # Without a sample
 //
-// A new cluster starts at the median of the voters' wall clocks.
+// A new cluster starts at the median of the voters' wall clocks. A new shard's voters get a sample from its source instead.
 //
 // [Samples] are saved to disk, so they outlast a restart, but not a reboot. A new leader without one
 // uses those of the other voters. If none that answers has one, only wall clocks can tell how long

@@ -49,8 +49,8 @@ func (k *Keeper) IgnoredJumps() uint64 { return k.ignored.Load() }
 // date that calendar limits use, minus cluster time. The clock starts from the first of these that applies:
 //
 //  1. This node's sample.
-//  2. In a new cluster, the median of the voters' wall clocks.
-//  3. The latest time that the voters' samples give, because each is a lower bound.
+//  2. The latest time that the voters' samples give, because each is a lower bound.
+//  3. In a new cluster, the median of the voters' wall clocks.
 //  4. The lowest wall clock of the voters, because that refills the least.
 //
 // It starts no earlier than floor, which is a time that a former leader's clock has reached.
@@ -77,9 +77,6 @@ func (k *Keeper) Elect(ctx context.Context, applied, floor, offset int64) (*Lead
 }
 
 func (k *Keeper) askVoters(ctx context.Context, applied, offset int64) (int64, error) {
-	if applied == 0 {
-		return k.voters.MedianWall()
-	}
 	reports, err := k.voters.Reports(ctx)
 	if err != nil {
 		return 0, err
@@ -87,6 +84,9 @@ func (k *Keeper) askVoters(ctx context.Context, applied, offset int64) (int64, e
 	sampled := slices.DeleteFunc(slices.Clone(reports), func(r Report) bool { return !r.known })
 	if len(sampled) > 0 {
 		return slices.MaxFunc(sampled, func(a, b Report) int { return cmp.Compare(a.at, b.at) }).at, nil
+	}
+	if applied == 0 {
+		return k.voters.MedianWall()
 	}
 	at := slices.MinFunc(reports, func(a, b Report) int { return cmp.Compare(a.wall, b.wall) }).wall - offset
 	k.noteJump(applied, at, offset)

@@ -48,6 +48,8 @@ func TestClockOfANewLeader(t *testing.T) {
 		{"the largest sample", []Report{{known: true, at: 70, wall: 900}, {known: true, at: 90, wall: 900}, {known: true, at: 80}}, 50, 90},
 		{"one sample is better than any wall clock", []Report{{wall: 900}, {known: true, at: 60, wall: 10}, {wall: 800}}, 50, 60},
 		{"no sample: the lowest wall clock", []Report{{wall: 900}, {wall: 700}, {wall: 800}}, 50, 700},
+		{"a new cluster: the median wall clock", []Report{{wall: 700}, {wall: 800}, {wall: 900}}, 0, 800},
+		{"a new shard whose founder has restarted", []Report{{wall: 900}, {known: true, at: 60, wall: 900}, {wall: 900}}, 0, 60},
 		{"never below the applied time", []Report{{wall: 20}, {wall: 900}}, 50, 50},
 		{"a sample below the applied time", []Report{{known: true, at: 40}}, 50, 50},
 		{"400 days ahead is still believed", []Report{{wall: 50 + 400*day}}, 50, 50 + 400*day},
