@@ -164,19 +164,28 @@ func checkChartLogin(ctx context.Context, hosts []string) error {
 	var asking sync.WaitGroup
 	for i, addr := range addrs {
 		asking.Go(func() {
-			dialing, cancel := context.WithTimeout(ctx, memberTimeout)
-			defer cancel()
-			conn, err := client.Dial(dialing, addr, nil)
-			if err != nil {
+			if !accepts(ctx, addr) {
 				return // it is down, which the survey reports
 			}
-			conn.Close()
 			c := remote{cmdutil.Remote{Client: client.Client{Addr: addr}}}
-			_, refusals[i] = c.rows(ctx, client.Timeout, addr, "STATUS")
+			_, err := c.rows(ctx, client.Timeout, addr, "STATUS")
+			if err != nil && accepts(ctx, addr) { // a removed node exits soon after each start
+				refusals[i] = err
+			}
 		})
 	}
 	asking.Wait()
 	return cmp.Or(refusals...)
+}
+
+func accepts(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	conn, err := client.Dial(ctx, addr, nil)
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil
 }
 
 func chartMembers(ctx context.Context, hosts []string) (members []rollout.Member, err error) {

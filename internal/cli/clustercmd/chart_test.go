@@ -1,13 +1,16 @@
 package clustercmd
 
 import (
+	"net"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/spf13/cobra"
 
 	"limitd/internal/cli/rollout"
 	"limitd/internal/testutil/clitest"
+	"limitd/internal/testutil/nettest"
 )
 
 // The verdicts on a cluster that answers are tested in internal/cli/rollout and e2e/kubernetes.
@@ -17,6 +20,16 @@ func TestChartCheckPassesIfItReachesNoPod(t *testing.T) {
 		if err != nil || !strings.Contains(out, want) {
 			t.Errorf("%v; want %q in:\n%s", err, want, out)
 		}
+	}
+}
+
+// A removed node exits soon after each start.
+func TestChartCheckTakesAPodThatExitsForDown(t *testing.T) {
+	ln := nettest.Listen(t)
+	exit := sync.OnceFunc(func() { ln.Close() })
+	go nettest.Serve(ln, func(net.Conn) { exit() })
+	if out, err := checkPods(t, ln.Addr().String()); err != nil {
+		t.Errorf("%v:\n%s", err, out)
 	}
 }
 
