@@ -110,9 +110,14 @@ func (s *session) deliver() error {
 			return err
 		}
 		foundLeader := v.InOutage() && !s.p.nodes.View().InOutage()
-		if err == nil && foundLeader && s.worthRepeating(&d) {
-			s.own.discard() // it no longer has the state from before the batch
-			continue
+		if err == nil && foundLeader {
+			if worth, mayHaveCharged := s.worthRepeating(&d); worth {
+				if mayHaveCharged {
+					s.doubt, s.doubtIn = d.size, v.History
+				}
+				s.own.discard() // it no longer has the state from before the batch
+				continue
+			}
 		}
 		if err == nil && last {
 			s.p.stats.timeouts.Add(1)
@@ -143,19 +148,29 @@ func (s *session) deliver() error {
 }
 
 // worthRepeating reports whether a survivor has failed the batch only for lack of a leader, and there is
-// time to ask one. A node says CLUSTERDOWN only if the whole pipeline may be sent again.
-func (s *session) worthRepeating(d *delivery) (worth bool) {
+// time to ask one. Such a reply has no outcome that says so, because it was meant for the client.
+func (s *session) worthRepeating(d *delivery) (worth, mayHaveCharged bool) {
 	if s.reply.Outcome == link.Decided || !time.Now().Before(s.endOfPatience(d)) {
-		return false
+		return false, false
 	}
-	for rest := s.reply.Replies; len(rest) > 0 && !worth; {
+	for rest := s.reply.Replies; len(rest) > 0; {
 		n, reply := redcon.ReadNextRESP(rest)
 		if n == 0 {
-			return false // a type of RESP3
+			return worth, true // a type of RESP3
 		}
-		worth, rest = bytes.HasPrefix(reply.Raw, []byte("-CLUSTERDOWN ")), rest[n:]
+		switch code, _, _ := bytes.Cut(reply.Raw, []byte(" ")); string(code) {
+		case "-CLUSTERDOWN", "-TRYAGAIN", "-LOADING": // a node says these only if the whole pipeline may be sent again
+			return true, false
+		case "-BUSY": // takes their place otherwise, and with --sharded
+			worth = true
+		case "-INDOUBT":
+			worth, mayHaveCharged = true, true
+		default:
+			mayHaveCharged = true
+		}
+		rest = rest[n:]
 	}
-	return worth
+	return worth, mayHaveCharged
 }
 
 // returned reports whether the node of a failed attempt has asked for the next copy.

@@ -109,19 +109,45 @@ func TestProxyWithoutNodesFindsThemSoonAfterTheirReturn(t *testing.T) {
 
 // The survivor's error is on its way while the proxy finds the leader.
 func TestSurvivorsErrorGivesWayToALeader(t *testing.T) {
-	simulate(t, watchful, func(t *testing.T, r *rig) {
-		r.nodes[0].kill()
-		r.beginOutage()
-		r.nodes[0].restart()
-		time.Sleep(2 * time.Second)
-		r.atNextBatch(arrives, func() {
-			r.nodes[1].delay.Store(int64(280 * ms))
-			time.AfterFunc(10*ms, func() {
-				r.Down.Store(false)
+	loseTheCommit := func(r *rig) {
+		r.Down.Store(false)
+		r.InDoubt.Store(true)
+		r.LastEntry.Store(true)
+	}
+	for name, test := range map[string]struct {
+		atSurvivor func(*rig)
+		next       string // the start of a further command
+		loseResend bool
+		want       string
+	}{
+		"CLUSTERDOWN":             {want: ":1"},
+		"BUSY":                    {next: "*1\r\n", want: ":1"},
+		"INDOUBT":                 {atSurvivor: loseTheCommit, want: ":1"},
+		"CLUSTERDOWN, and no end": {loseResend: true, want: "-CLUSTERDOWN"},
+		"INDOUBT, and no end":     {atSurvivor: loseTheCommit, loseResend: true, want: "-INDOUBT"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, watchful, func(t *testing.T, r *rig) {
+				r.nodes[0].kill()
+				r.beginOutage()
+				r.nodes[0].restart()
+				time.Sleep(2 * time.Second)
+				r.atNextBatch(arrives, func() {
+					if test.atSurvivor != nil {
+						test.atSurvivor(r)
+					}
+					r.nodes[1].delay.Store(int64(280 * ms))
+					time.AfterFunc(10*ms, func() {
+						r.Down.Store(false)
+						if test.loseResend {
+							r.atNextBatch(arrives, func() { r.Down.Store(true) })
+						}
+					})
+				})
+				c := r.dial(r.addr)
+				c.Write(append(encode("INCR k"), test.next...))
+				c.expect(test.want)
 			})
 		})
-		c := r.dial(r.addr)
-		c.send("MULTI", "INCR k", "EXEC")
-		c.expect("+OK", "+QUEUED", "* :1")
-	})
+	}
 }
