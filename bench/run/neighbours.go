@@ -5,11 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
-	"sync/atomic"
-
-	"github.com/redis/go-redis/v9"
+	"math/rand/v2"
+	"time"
 
 	"limitd/bench/load"
 	"limitd/proc/nodes"
@@ -19,7 +16,7 @@ import (
 type neighbour struct {
 	name            string
 	conns, pipeline int
-	command         []any
+	command         []string
 	keys            int     // stored beforehand
 	bound           float64 // on the ratio
 	walks           bool    // the command takes the cursor of its last reply
@@ -27,9 +24,9 @@ type neighbour struct {
 
 var (
 	scriptFlood = neighbour{name: "slow scripts", conns: 1, pipeline: 150, bound: 10,
-		command: []any{"EVAL", "local a=string.rep('x',100000) local n=0 for i=1,150 do if a<a then n=n+1 end end return n", 0}}
-	keysFlood = neighbour{name: "KEYS", conns: 60, pipeline: 1, command: []any{"KEYS", "*"}, keys: 90_000, bound: 10}
-	keySearch = neighbour{name: "a search of keys", conns: 1, pipeline: 1, command: []any{"RL.KEYS", "*:4242?"}, keys: 1_000_000, bound: 2, walks: true}
+		command: []string{"EVAL", "local a=string.rep('x',100000) local n=0 for i=1,150 do if a<a then n=n+1 end end return n", "0"}}
+	keysFlood = neighbour{name: "KEYS", conns: 60, pipeline: 1, command: []string{"KEYS", "*"}, keys: 90_000, bound: 10}
+	keySearch = neighbour{name: "a search of keys", command: []string{"RL.KEYS", "*:4242?"}, keys: 1_000_000, bound: 2, walks: true}
 )
 
 // measure compares the p99 of a light caller beside the flood with its normal one. Any error
@@ -78,41 +75,41 @@ func (e *env) lightCaller(ctx context.Context, at *nodes.Node) (*load.Result, er
 // start begins the flood. stop ends it, and returns how many of its calls succeeded.
 func (n neighbour) start(ctx context.Context, at *nodes.Node) (stop func() int64) {
 	ctx, cancel := context.WithCancel(ctx)
-	client := redis.NewClient(&redis.Options{Addr: at.Addr, PoolSize: n.conns, MaxRetries: -1, ReadTimeout: readyPatience})
-	var answered atomic.Int64
-	var wg sync.WaitGroup
-	for range n.conns {
-		wg.Go(func() {
-			command := n.command
-			for ctx.Err() == nil {
-				pipe := client.Pipeline()
-				for range n.pipeline {
-					pipe.Do(ctx, command...)
-				}
-				replies, _ := pipe.Exec(ctx) // most calls time out
-				for _, reply := range replies {
-					if reply.Err() == nil {
-						answered.Add(1)
-					}
-				}
-				if n.walks {
-					command = slices.Concat(n.command, []any{"CURSOR", cursorOf(replies[0])})
-				}
-			}
-		})
+	run := n.flood
+	if n.walks {
+		run = n.walk
 	}
+	answered := make(chan int64, 1)
+	go func() { answered <- run(ctx, at) }()
 	return func() int64 {
 		cancel()
-		wg.Wait()
-		client.Close()
-		return answered.Load()
+		return <-answered
 	}
 }
 
-// cursorOf reads that of a reply of RL.KEYS. After an error, the search begins again.
-func cursorOf(reply redis.Cmder) uint64 {
-	var step struct{ Cursor uint64 }
-	text, _ := reply.(*redis.Cmd).Text()
-	_ = json.Unmarshal([]byte(text), &step)
-	return step.Cursor
+// flood uses the load generator, which skips the replies. To decode those of KEYS would delay the light caller.
+func (n neighbour) flood(ctx context.Context, at *nodes.Node) (answered int64) {
+	request := fmt.Appendf(nil, "*%d\r\n", len(n.command))
+	for _, word := range n.command {
+		request = bulk(request, word)
+	}
+	next := func(b []byte, _ *rand.Rand) []byte { return append(b, request...) }
+	r, _ := load.Run(ctx, load.Plan{Addrs: []string{at.Addr}, Conns: n.conns, Pipeline: n.pipeline, Time: time.Hour, Next: next})
+	if r == nil { // it could not connect
+		return 0
+	}
+	return r.Allowed + r.Denied
+}
+
+// walk repeats RL.KEYS on one connection. After an error, the search begins again.
+func (n neighbour) walk(ctx context.Context, at *nodes.Node) (answered int64) {
+	for cursor := uint64(0); ctx.Err() == nil; {
+		var step struct{ Cursor uint64 }
+		text, err := at.Client.Do(ctx, append(anys(n.command), "CURSOR", cursor)...).Text()
+		if err == nil && json.Unmarshal([]byte(text), &step) == nil {
+			answered++
+		}
+		cursor = step.Cursor
+	}
+	return answered
 }
