@@ -3,6 +3,7 @@ package cluster
 import (
 	"math/rand/v2"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -20,7 +21,7 @@ type sickCluster struct {
 	syncs map[string]*atomic.Int64 // how long each node's take
 	busy  atomic.Bool
 
-	limited atomic.Bool // each node may use half a core, instead of one. The leader uses 0.3.
+	cpuLimits sync.Map // cores by node ID; the default is one. The leader uses 0.3.
 }
 
 func startSickCluster(t *testing.T) *sickCluster {
@@ -32,11 +33,10 @@ func startSickCluster(t *testing.T) *sickCluster {
 		cfg.Network = firewalled{&c.firewall, advice(*cfg).self().Peer}
 		cfg.Busy = c.busy.Load
 		cfg.CPUUsed = func() float64 { return 0.3 }
+		id := cfg.ID
 		cfg.CPULimit = func() float64 {
-			if c.limited.Load() {
-				return 0.5
-			}
-			return 1
+			cores, _ := c.cpuLimits.LoadOrStore(id, 1.0)
+			return cores.(float64)
 		}
 		delay := new(atomic.Int64)
 		c.syncs[cfg.ID] = delay
@@ -60,6 +60,13 @@ func startSickCluster(t *testing.T) *sickCluster {
 func (c *sickCluster) setSyncs(d time.Duration, nodes ...*testNode) {
 	for _, tn := range nodes {
 		c.syncs[tn.cfg.ID].Store(int64(d))
+	}
+}
+
+// limitCPU sets the nodes' quotas. 0 is none.
+func (c *sickCluster) limitCPU(cores float64, nodes ...*testNode) {
+	for _, tn := range nodes {
+		c.cpuLimits.Store(tn.cfg.ID, cores)
 	}
 }
 
@@ -133,13 +140,27 @@ func TestLateLeaderHandsOverOnceTheOthersHaveRoom(t *testing.T) {
 	t.Parallel()
 	runVirtual(t, "raised limits", func(t *testing.T) {
 		c := startSickCluster(t)
-		c.limited.Store(true)
+		c.limitCPU(0.5, c.nodes...)
 		c.delayCallsTo(c.old)
 		c.load(20 * time.Second)
 		c.wantElections(0)
-		c.limited.Store(false)
+		c.limitCPU(1, c.nodes...)
 		c.within(10*time.Second, "a transfer", c.replaced)
 	})
+}
+
+func TestLeaderNearItsCPULimitHandsOverAlthoughPingsAreQuick(t *testing.T) {
+	t.Parallel()
+	for name, others := range map[string]float64{"higher limits": 1, "no limits": 0} {
+		runVirtual(t, name, func(t *testing.T) {
+			c := startSickCluster(t)
+			c.limitCPU(others, c.nodes...)
+			c.limitCPU(0.5, c.old)
+			c.within(5*time.Second, "a transfer", c.replaced)
+			c.load(testenv.Size(10*time.Second, 2*time.Minute))
+			c.wantElections(1)
+		})
+	}
 }
 
 func TestLeaderStaysUnlessAMajorityIsMuchFaster(t *testing.T) {
@@ -157,14 +178,21 @@ func TestLeaderStaysUnlessAMajorityIsMuchFaster(t *testing.T) {
 		"all links":         func(c *sickCluster) { c.delayCallsTo(c.nodes...) },
 		"a follower's link": func(c *sickCluster) { c.delayCallsTo(c.others(c.old)[0]) },
 		"its own load":      func(c *sickCluster) { c.busy.Store(true); c.delayCallsTo(c.old) },
-		"all CPU limits":    func(c *sickCluster) { c.limited.Store(true); c.delayCallsTo(c.old) },
+		"all CPU limits":    func(c *sickCluster) { c.limitCPU(0.5, c.nodes...); c.delayCallsTo(c.old) },
 		"CPU limits are raised": func(c *sickCluster) {
-			c.limited.Store(true)
+			c.limitCPU(0.5, c.nodes...)
 			c.delayCallsTo(c.old)
 			c.load(10 * time.Second)
 			c.beforeWrite.Store(nil)
-			c.limited.Store(false)
+			c.limitCPU(1, c.nodes...)
 		},
+		"CPU limits are lowered in turn": func(c *sickCluster) {
+			c.limitCPU(0.5, c.old)
+			c.load(time.Second)
+			c.limitCPU(0.5, c.nodes...)
+		},
+		"two CPU limits":         func(c *sickCluster) { c.limitCPU(0.5, c.old, c.others(c.old)[0]) },
+		"a sufficient CPU limit": func(c *sickCluster) { c.limitCPU(0.7, c.old) },
 		"equal jitter": func(c *sickCluster) {
 			c.beforeWrite.Store(new(func(string, []byte) {
 				if rand.IntN(100) < 6 {

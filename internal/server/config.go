@@ -48,7 +48,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		Removed:           func(err error) { s.removed <- removal{err, s.leaving.Load() > 0} },
 		Busy:              cpu.busy,
 		CPUUsed:           cpu.used,
-		CPULimit:          func() float64 { return cpuLimit(os.DirFS("/")) },
+		CPULimit:          (&cpuQuota{root: os.DirFS("/")}).cores,
 		Restart:           func(r cluster.Restart) { s.restarts <- r },
 		Fatal:             s.fatal,
 	}

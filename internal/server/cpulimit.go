@@ -6,7 +6,27 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 )
+
+// cpuQuota implements cluster.Config.CPULimit. It reads the files at most once a second.
+type cpuQuota struct {
+	root fs.FS
+
+	mu    sync.Mutex
+	read  time.Time
+	limit float64
+}
+
+func (q *cpuQuota) cores() float64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if time.Since(q.read) >= time.Second {
+		q.read, q.limit = time.Now(), cpuLimit(q.root)
+	}
+	return q.limit
+}
 
 // cpuLimit returns the cores that the quotas of this process's cgroup and its parents allow, or 0 if it finds none.
 // root is the file system. The Go runtime reads them too, but rounds them up to at least two cores.

@@ -3,7 +3,23 @@ package server
 import (
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
+	"time"
 )
+
+func TestAChangedQuotaIsSeenAfterASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := &fstest.MapFile{Data: []byte("50000 100000\n")}
+		q := cpuQuota{root: fstest.MapFS{"proc/self/cgroup": {Data: []byte("0::/\n")}, "sys/fs/cgroup/cpu.max": limit}}
+		for i, want := range []float64{0.5, 0.5, 2} {
+			if got := q.cores(); got != want {
+				t.Errorf("after %d ms: %v cores, want %v", 500*i, got, want)
+			}
+			limit.Data = []byte("200000 100000\n")
+			time.Sleep(500 * time.Millisecond)
+		}
+	})
+}
 
 func TestCPULimit(t *testing.T) {
 	for _, c := range []struct {

@@ -96,7 +96,7 @@ type Config struct {
 	// Busy reports whether this node's own load may explain its late answers. It then stays the leader. May be nil.
 	Busy func() bool
 	// CPUUsed returns the cores that this process used in the last second, as Busy has measured them. CPULimit returns
-	// those that its quota allows, or 0. A late leader hands over only to a voter with room for its load. Both may be nil.
+	// those that its quota allows, or 0. A leader hands over only to a voter with room for its load. Both may be nil.
 	CPUUsed, CPULimit func() float64
 
 	SerialSync bool // as leader, sync an entry before sending it instead of meanwhile

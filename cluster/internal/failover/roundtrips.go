@@ -1,6 +1,8 @@
 package failover
 
 import (
+	"cmp"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -104,8 +106,8 @@ func (rt *roundTrips) measure() {
 	rt.ping(leader, addr)
 	rt.judge(rt.trips[leader])
 	compare := slices.ContainsFunc(rt.trips[leader].took, func(d time.Duration) bool { return d > rt.scaled(slowTrip) })
-	if compare && rt.Cfg.CPULimit != nil {
-		rt.noteCPULimit(rt.Cfg.CPULimit())
+	if rt.Cfg.CPULimit != nil {
+		rt.noteCPULimit(cmp.Or(rt.Cfg.CPULimit(), float64(runtime.NumCPU())))
 	}
 	for _, s := range replica.Voters(rt.replica.Configuration().Servers) {
 		switch {
@@ -119,10 +121,10 @@ func (rt *roundTrips) measure() {
 }
 
 // noteCPULimit keeps this node's lowest CPU limit for as long as a ping can cause a report. Otherwise the leader
-// would hand over after the limits of all nodes were raised. 0 is no limit. It needs rt.mu.
+// would hand over after the limits of all nodes were raised. It needs rt.mu.
 func (rt *roundTrips) noteCPULimit(limit float64) {
 	boot := rt.Clock.Boot()
-	if rt.cpuLimit == 0 || boot > rt.cpuLimitUntil || limit > 0 && limit <= rt.cpuLimit {
+	if rt.cpuLimit == 0 || boot > rt.cpuLimitUntil || limit <= rt.cpuLimit {
 		rt.cpuLimit = limit
 		rt.cpuLimitUntil = boot + (periods*pingsPerPeriod+reportPings)*int64(rt.scaled(pingEvery))
 	}
@@ -160,12 +162,12 @@ func (rt *roundTrips) lostLeader() string {
 }
 
 // slowLeader returns the leader's Raft ID if it has lately answered much more slowly than a majority, and otherwise "".
-// cpuLimit is what this node had meanwhile.
+// cpuLimit is the least that this node has had lately.
 func (rt *roundTrips) slowLeader() (id string, cpuLimit float64) {
 	rt.mu.Lock()
 	defer rt.mu.Unlock()
 	if rt.leader == "" || rt.trips[rt.leader].reportFor == 0 {
-		return "", 0
+		return "", rt.cpuLimit
 	}
 	return string(rt.leader), rt.cpuLimit
 }

@@ -16,11 +16,13 @@ import (
 const (
 	// slowFactor is how many times slower than a majority a leader must be to hand over.
 	slowFactor = 5
-	// slowMemory is how long a node counts as slow after it has handed over for its late answers.
+	// slowMemory is how long a node counts as slow after it has handed over for its late answers or its CPU limit.
 	// Without a leader's load, it may look healthy at once.
 	slowMemory = time.Minute
 	// slowRetry is the pause after a failed transfer, because each attempt may hold calls up.
 	slowRetry = 3 * time.Second
+	// crampedFor is how long a leader must be alone near its CPU limit. Limits that change together are not seen together.
+	crampedFor = 3 * time.Second
 )
 
 // slowLeader moves leadership away from a node whose disk, CPU or network is much slower than those
@@ -32,6 +34,8 @@ const (
 //     majority.
 //   - CPU or network: In three of the last five seconds, it has taken more than 20 ms to answer a
 //     ping. Its average is above 5 ms, and five times that of a majority.
+//   - CPU limit: For 3 s, it has used over half of its quota, and a majority would have room for that load.
+//     Just below the quota, pings are hardly late, but each burst of work stops the process.
 type slowLeader struct {
 	*env.Env
 	replica   *replica.Replica
@@ -43,6 +47,8 @@ type slowLeader struct {
 	lateUntil   atomic.Int64 // boot clock; see slowMemory
 	handingOver atomic.Bool
 	count       atomic.Uint64 // of its transfers
+
+	crampedSince int64 // boot clock, or 0; only check uses it
 }
 
 // IsSlow reports whether others should be preferred to this node as a successor.
@@ -55,6 +61,7 @@ func (sl *slowLeader) check() {
 	sync, diskSlow := sl.Disk.SyncTime(sl.Clock.Boot())
 	sl.noteDisk(sync, diskSlow)
 	if !sl.lead.Leading() || sl.transfers.Rest() > 0 || sl.handingOver.Load() {
+		sl.crampedSince = 0
 		return
 	}
 	if diskSlow {
@@ -65,7 +72,14 @@ func (sl *slowLeader) check() {
 			return
 		}
 	}
-	if sl.Cfg.Busy != nil && sl.Cfg.Busy() {
+	busy := sl.Cfg.Busy != nil && sl.Cfg.Busy() // also measures CPUUsed
+	if to := sl.successor(sl.roomier()); to != nil && !sl.peers.IsSlow(to.ID) {
+		sl.Log.Warn("this node is near its CPU limit, and the followers have more; transferring leadership", "to", replica.NodeID(*to), "limit", sl.Cfg.CPULimit())
+		sl.lateUntil.Store(sl.Clock.Boot() + int64(slowMemory))
+		sl.handOver(*to)
+		return
+	}
+	if busy {
 		return // the load would follow the leadership
 	}
 	waiting := sl.majority(func(s *peerview.Status) bool { return s.SlowLeader == sl.replica.RaftID })
@@ -78,11 +92,33 @@ func (sl *slowLeader) check() {
 	sl.handOver(*to)
 }
 
-// wouldBeThrottled reports whether this leader's load is over half of a voter's CPU limit. If all nodes have the same
+// near reports whether this leader's load is over half of a CPU limit. 0 is no limit, or an unknown one.
+func (sl *slowLeader) near(limit float64) bool {
+	return limit > 0 && sl.Cfg.CPUUsed != nil && sl.Cfg.CPUUsed() > limit/2
+}
+
+// wouldBeThrottled reports whether this leader's load is near a voter's CPU limit. If all nodes have the same
 // low limit, only the leader reaches it, and leadership would go round.
 func (sl *slowLeader) wouldBeThrottled(s raft.Server) bool {
 	p, _ := sl.peers.PolledMember(s.ID)
-	return p.Status.CPULimit > 0 && sl.Cfg.CPUUsed != nil && sl.Cfg.CPUUsed() > p.Status.CPULimit/2
+	return sl.near(p.Status.CPULimit)
+}
+
+// roomier returns a majority that has room for this leader's load, once the load has been near its own limit for crampedFor.
+func (sl *slowLeader) roomier() (found []raft.Server) {
+	if sl.Cfg.CPULimit != nil && sl.near(sl.Cfg.CPULimit()) {
+		found = sl.majority(func(s *peerview.Status) bool { return s.CPULimit > 0 && !sl.near(s.CPULimit) })
+	}
+	boot := sl.Clock.Boot()
+	switch {
+	case found == nil:
+		sl.crampedSince = 0
+	case sl.crampedSince == 0:
+		sl.crampedSince = boot
+	case boot-sl.crampedSince >= int64(crampedFor):
+		return found
+	}
+	return nil
 }
 
 func (sl *slowLeader) noteDisk(sync time.Duration, slow bool) {

@@ -82,7 +82,7 @@ type Status struct {
 	SyncTime   time.Duration `json:"sync_time,omitempty"`   // of its recent writes, ns; 0: it does not say
 	Slow       bool          `json:"slow,omitempty"`        // other successors are to be preferred
 	SlowLeader string        `json:"slow_leader,omitempty"` // Raft ID of its leader, if that answers pings much later than a majority
-	CPULimit   float64       `json:"cpu_limit,omitempty"`   // in cores, beside SlowLeader; 0: none
+	CPULimit   float64       `json:"cpu_limit,omitempty"`   // in cores: its quota, or else the machine's; 0: it does not say
 
 	Undialable []string      `json:"undialable,omitempty"` // Raft IDs of the members that it cannot connect to
 	Moved      replica.Moves `json:"moved,omitempty"`      // where it has found members that are not at their registered address
