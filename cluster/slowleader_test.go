@@ -3,6 +3,7 @@ package cluster
 import (
 	"math/rand/v2"
 	"net"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -77,6 +78,15 @@ func (c *sickCluster) delayCallsTo(nodes ...*testNode) {
 			if to == tn.self().Peer {
 				time.Sleep(60 * time.Millisecond)
 			}
+		}
+	}))
+}
+
+// loseCallsTo delays 8% of what is sent on the connections that others have dialled to a node, as retransmissions do.
+func (c *sickCluster) loseCallsTo(tn *testNode) {
+	c.beforeWrite.Store(new(func(to string, _ []byte) {
+		if to == tn.self().Peer && rand.IntN(100) < 8 {
+			time.Sleep(90 * time.Millisecond)
 		}
 	}))
 }
@@ -191,7 +201,15 @@ func TestLeaderStaysUnlessAMajorityIsMuchFaster(t *testing.T) {
 			c.load(time.Second)
 			c.limitCPU(0.5, c.nodes...)
 		},
-		"two CPU limits":         func(c *sickCluster) { c.limitCPU(0.5, c.old, c.others(c.old)[0]) },
+		"two CPU limits": func(c *sickCluster) { c.limitCPU(0.5, c.old, c.others(c.old)[0]) },
+		"followers that report no CPU limit": func(c *sickCluster) { // as 0.8.0 does
+			for _, tn := range c.others(c.old) {
+				c.restart(tn, func(cfg *Config) { cfg.CPULimit = nil })
+				c.load(3 * time.Second)
+			}
+			c.limitCPU(0.5, c.old)
+		},
+		"a follower's losses":    func(c *sickCluster) { c.loseCallsTo(c.others(c.old)[0]) },
 		"a sufficient CPU limit": func(c *sickCluster) { c.limitCPU(0.7, c.old) },
 		"equal jitter": func(c *sickCluster) {
 			c.beforeWrite.Store(new(func(string, []byte) {
@@ -230,6 +248,20 @@ func TestLeaderThatAnswersLateHandsOverButNotInCircles(t *testing.T) {
 		}
 		c.wantElections(2)
 	})
+}
+
+func TestLeaderThatLosesSomePacketsHandsOver(t *testing.T) {
+	t.Parallel()
+	for round := range testenv.Size(1, 10) {
+		runVirtual(t, strconv.Itoa(round), func(t *testing.T) {
+			c := startSickCluster(t)
+			c.loseCallsTo(c.old)
+			c.within(10*time.Second, "a transfer", func() bool {
+				c.load(100 * time.Millisecond)
+				return c.replaced()
+			})
+		})
+	}
 }
 
 // dropCallsTo holds up what others send on the connections that they have dialled to a node.

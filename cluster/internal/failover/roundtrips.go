@@ -20,6 +20,7 @@ const (
 	slowTrip  = 20 * time.Millisecond // a call is delayed several times on its way, and a ping only once
 
 	usualSilence   = 300 * time.Millisecond
+	tripsInUse     = 5 // see tripsPerPing
 	pingsPerPeriod = 10
 	periods        = 5
 	reportPings    = 3 * pingsPerPeriod // for which a report outlasts its cause
@@ -38,6 +39,9 @@ type roundTrips struct {
 	leader raft.ServerID // "": nobody is pinged
 	addr   string
 	trips  map[raft.ServerID]*trips // since this node has followed that leader
+
+	lastIndex uint64
+	inUseFor  int // pings for which the cluster counts as in use, after the log has grown
 
 	cpuLimit      float64 // see noteCPULimit
 	cpuLimitUntil int64   // boot clock
@@ -103,6 +107,7 @@ func (rt *roundTrips) measure() {
 		return
 	}
 	rt.addr = addr
+	rt.noteUse(rt.replica.Raft().LastIndex())
 	rt.ping(leader, addr)
 	rt.judge(rt.trips[leader])
 	compare := slices.ContainsFunc(rt.trips[leader].took, func(d time.Duration) bool { return d > rt.scaled(slowTrip) })
@@ -130,25 +135,59 @@ func (rt *roundTrips) noteCPULimit(limit float64) {
 	}
 }
 
+// noteUse takes the log's last index before each ping. It needs rt.mu.
+func (rt *roundTrips) noteUse(index uint64) {
+	rt.inUseFor = max(0, rt.inUseFor-1)
+	if index > rt.lastIndex+1 { // an idle leader writes single entries
+		rt.inUseFor = periods * pingsPerPeriod
+	}
+	rt.lastIndex = index
+}
+
+// tripsPerPing returns how many round trips a ping makes. Single ones can miss the loss of a tenth of the
+// packets for many seconds. In an idle cluster, that is not worth the CPU time. It needs rt.mu.
+func (rt *roundTrips) tripsPerPing() int {
+	if rt.inUseFor > 0 {
+		return tripsInUse
+	}
+	return 1
+}
+
 // ping does not wait for the answer, so a long delay gets as many pings as it would get calls. It needs rt.mu.
 func (rt *roundTrips) ping(id raft.ServerID, addr string) {
 	if rt.trips[id] == nil {
 		rt.trips[id] = new(trips)
 	}
-	t := rt.trips[id]
+	t, count := rt.trips[id], rt.tripsPerPing()
 	t.unanswered++
 	rt.Life.Go(func() {
-		sent, timeout := rt.Clock.Boot(), rt.detector.pingTimeout()
-		ok := rt.peers.Port.Ping(addr, timeout)
+		took, answered := rt.timeTrips(addr, count)
 		rt.mu.Lock()
 		defer rt.mu.Unlock()
-		if ok {
+		if answered {
 			t.answered, t.unanswered = true, 0
-			t.add(time.Duration(rt.Clock.Boot() - sent))
-		} else if t.answered {
-			t.add(timeout)
+		}
+		if t.answered {
+			t.add(took)
 		}
 	})
+}
+
+// timeTrips returns the mean of up to count round trips in a row, and whether all were answered. It stops after a
+// slow one, because the rest would be quick once a pause has ended, and would hide that pause.
+func (rt *roundTrips) timeTrips(addr string, count int) (mean time.Duration, answered bool) {
+	var sum time.Duration
+	for n := 1; ; n++ {
+		sent, timeout := rt.Clock.Boot(), rt.detector.pingTimeout()
+		if !rt.peers.Port.Ping(addr, timeout) {
+			return (sum + timeout) / time.Duration(n), false
+		}
+		took := time.Duration(rt.Clock.Boot() - sent)
+		sum += took
+		if n == count || took > rt.scaled(slowTrip) {
+			return sum / time.Duration(n), true
+		}
+	}
 }
 
 // lostLeader returns the leader's Raft ID if it has stopped answering pings, and otherwise "".

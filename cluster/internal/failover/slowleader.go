@@ -33,7 +33,7 @@ const (
 //   - Disk: For 3 s, its syncs have taken more than 100 ms, and five times as long as those of a
 //     majority.
 //   - CPU or network: In three of the last five seconds, it has taken more than 20 ms to answer a
-//     ping. Its average is above 5 ms, and five times that of a majority.
+//     ping. Its average is above 5 ms, and five times that of a majority. See roundTrips.timeTrips for a ping's time.
 //   - CPU limit: For 3 s, it has used over half of its quota, and a majority would have room for that load.
 //     Just below the quota, pings are hardly late, but each burst of work stops the process.
 type slowLeader struct {
